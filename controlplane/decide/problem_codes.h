@@ -112,6 +112,10 @@ ROW(BUCKET_FAILING, ERROR, SERVER, "The bucket for saved files is failing",
 ROW(VERSIONS_LOST, ERROR, SERVER, "Saved or pushed files are missing or damaged",
     "put the objects back from a backup, restore an earlier version of those files, or push the "
     "blob again")
+ROW(OLD_VERSIONS_LOST, WARNING, SERVER, "Earlier versions of saved files are missing or damaged",
+    "the newest versions are sound; put the objects back from a backup if you need the others")
+ROW(SERVER_COPYING, WARNING, SERVER, "A server is still copying saved or pushed files",
+    "keep the other servers running until it has finished")
 ROW(VERSIONS_NOT_COPIED, ERROR, SERVER, "A server cannot copy saved or pushed files",
     "free up space on its disk, and check the other servers and the buckets; a change of the store "
     "does not finish until then, unless you repeat it with --abandon-data")

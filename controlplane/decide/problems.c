@@ -5,7 +5,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
-#include "raft_fsm/store/copy_state.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
@@ -201,6 +201,19 @@ static void evaluate_saves(struct problem_search *search, const struct child_rec
         problem_raise_child(search->list, PROBLEM_SAVE_FAILED, child,
                             "its files on '%s' are not saved: %s",
                             reason_text(child_copy_on(child)), child->rare->save_error);
+}
+
+/* Its data is kept for an undo, which would need that node. One stands for all. */
+static void evaluate_saves_of_removed(struct problem_search *search)
+{
+    if (search->selection != NULL || !token_allows_all(search->token, BROOD__RULE__RIGHT__READ))
+        return;
+    const struct key_record *key = state_find_unsaved_removed(search->state);
+    if (key != NULL)
+        problem_raise(search->list, PROBLEM_SAVE_FAILED, key->name,
+                      "it was removed, and its files on '%s' are not saved: %s; 'brood rm --purge' "
+                      "gives them up",
+                      key->node, key->rare->save_error);
 }
 
 static void evaluate_files_of_sleeper(struct problem_search *search,
@@ -503,6 +516,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
         default:
             evaluate_strays(search);
             evaluate_selected_sleeper(search);
+            evaluate_saves_of_removed(search);
             EACH_FAILING_NOTIFIER (record, state)
                 if (access_registered(search->token, READ, record->name, NULL))
                     problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",

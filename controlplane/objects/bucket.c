@@ -249,7 +249,8 @@ bool bucket_test(const struct bucket *bucket, GError **error)
     g_autofree char *id = random_id_new(error);
     if (id == NULL) return false;
     g_autofree char *key = g_strconcat("probe-", id, NULL);
-    if (!put_probe(bucket, key, error)) return false;
+    /* Otherwise a bucket that refuses deletions would fill with probes. */
+    if (!delete_key(bucket, key, error) || !put_probe(bucket, key, error)) return false;
     if (ensure_anchor(bucket, error) && find_probe(bucket, key, error))
         return delete_key(bucket, key, error);
     delete_key(bucket, key, NULL);

@@ -13,8 +13,8 @@
 #include "raft_fsm/store/era.h"
 #include <string.h>
 
-#define POLL_US 100000   /* how often a waiting thread checks whether the store was closed */
-#define LACKING_MS 30000 /* for which a server may copy objects before that is a problem */
+#define POLL_US 100000  /* how often a waiting thread checks whether the store was closed */
+#define LACKING_MS 2000 /* for which a server may copy objects before that is a problem */
 
 /* ------------------------------------------------------------------ views */
 
@@ -214,13 +214,14 @@ bool object_store_is_complete(struct object_store *store, uint64_t index)
     return store->complete_index >= MAX(index, 1);
 }
 
-void object_store_find_problems(struct object_store *store, struct problem_list *list)
+void object_store_find_problems(struct object_store *store, const struct state *state,
+                                struct problem_list *list)
 {
-    object_troubles_find_problems(store->troubles, list, store->options.server_id);
+    object_troubles_find_problems(store->troubles, state, list, store->options.server_id);
     uint64_t lacking_ms = store->lacking_ms;
     if (lacking_ms != 0 && clock_boot_ms() - lacking_ms >= LACKING_MS &&
         object_troubles_count_failing(store->troubles) == 0)
-        problem_raise_server(list, PROBLEM_VERSIONS_NOT_COPIED, store->options.server_id,
+        problem_raise_server(list, PROBLEM_SERVER_COPYING, store->options.server_id,
                              "is still copying versions from the other servers, and lacks some");
     LOCK_SCOPE(&store->mutex);
     if (store->bucket_error != NULL)

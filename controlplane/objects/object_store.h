@@ -116,6 +116,7 @@ bool object_store_is_complete(struct object_store *store, uint64_t index);
 
 struct problem_list;
 /* Adds a failing bucket, and the objects that this server lacks or has found to be lost. */
-void object_store_find_problems(struct object_store *store, struct problem_list *list);
+void object_store_find_problems(struct object_store *store, const struct state *state,
+                                struct problem_list *list);
 
 #endif

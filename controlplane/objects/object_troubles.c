@@ -3,6 +3,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/lock_scope.h"
+#include "raft_fsm/store/child_files.h"
 
 #define FIRST_PAUSE_MS UINT64_C(500) /* it doubles with each attempt */
 #define FAILING_PAUSE_MAX_MS 10000
@@ -114,21 +115,40 @@ void object_troubles_list_due(struct object_troubles *troubles, uint64_t now_ms,
     }
 }
 
-static void raise_problem(struct object_troubles *troubles, struct problem_list *list,
-                          uint64_t server_id, bool of_lost)
+/* Whether a version needs the object, and the newest one does not. */
+static bool is_only_history(const struct state *state, const struct object_name *name)
+{
+    struct files_owner owner;
+    if (!state_find_files(state, name->child, name->files_id, &owner)) return false;
+    g_autoptr(GArray) chain =
+        saved_files_chain(owner.files, saved_files_newest(owner.files).content_id);
+    EACH_ELEMENT (const Brood__ChainLink, link, chain)
+        if (link->object_id == name->id) return false;
+    return true;
+}
+
+static bool is_case_of(const struct trouble *trouble, const struct state *state,
+                       enum problem_code code)
+{
+    if (code == PROBLEM_VERSIONS_NOT_COPIED)
+        return !trouble->is_lost && trouble->attempts > QUIET_ATTEMPTS;
+    return trouble->is_lost &&
+           is_only_history(state, &trouble->name) == (code == PROBLEM_OLD_VERSIONS_LOST);
+}
+
+static void raise_problem(struct object_troubles *troubles, const struct state *state,
+                          struct problem_list *list, uint64_t server_id, enum problem_code code)
 {
     g_autoptr(GPtrArray) found = g_ptr_array_new();
     EACH_TREE_VALUE (struct trouble, trouble, troubles->by_text)
-        if (trouble->is_lost == of_lost && (of_lost || trouble->attempts > QUIET_ATTEMPTS))
-            g_ptr_array_add(found, trouble);
+        if (is_case_of(trouble, state, code)) g_ptr_array_add(found, trouble);
     if (found->len == 0) return;
     const struct trouble *first = found->pdata[0];
     g_autofree char *more = g_strdup_printf(" (and %u more)", found->len - 1);
-    Brood__ClusterProblem *problem =
-        problem_raise_server(list, of_lost ? PROBLEM_VERSIONS_LOST : PROBLEM_VERSIONS_NOT_COPIED,
-                             server_id, "cannot %s %s %s%s: %s", of_lost ? "read" : "copy",
-                             object_name_is_blob(&first->name) ? "blob" : "a version of",
-                             first->name.child, found->len > 1 ? more : "", first->error);
+    Brood__ClusterProblem *problem = problem_raise_server(
+        list, code, server_id, "cannot %s %s %s%s: %s", first->is_lost ? "read" : "copy",
+        object_name_is_blob(&first->name) ? "blob" : "a version of", first->name.child,
+        found->len > 1 ? more : "", first->error);
     const char *previous = NULL;
     EACH_POINTER (const struct trouble, trouble, found) {
         if (g_strcmp0(previous, trouble->name.child) != 0 && !object_name_is_blob(&trouble->name))
@@ -137,10 +157,11 @@ static void raise_problem(struct object_troubles *troubles, struct problem_list 
     }
 }
 
-void object_troubles_find_problems(struct object_troubles *troubles, struct problem_list *list,
-                                   uint64_t server_id)
+void object_troubles_find_problems(struct object_troubles *troubles, const struct state *state,
+                                   struct problem_list *list, uint64_t server_id)
 {
     LOCK_SCOPE(&troubles->mutex);
-    raise_problem(troubles, list, server_id, true);
-    raise_problem(troubles, list, server_id, false);
+    raise_problem(troubles, state, list, server_id, PROBLEM_VERSIONS_LOST);
+    raise_problem(troubles, state, list, server_id, PROBLEM_OLD_VERSIONS_LOST);
+    raise_problem(troubles, state, list, server_id, PROBLEM_VERSIONS_NOT_COPIED);
 }

@@ -29,7 +29,7 @@ void object_troubles_list_due(struct object_troubles *troubles, uint64_t now_ms,
                               GArray *names);
 /* A failing copy is a problem only after several attempts, because another server may just be
  * restarting. */
-void object_troubles_find_problems(struct object_troubles *troubles, struct problem_list *list,
-                                   uint64_t server_id);
+void object_troubles_find_problems(struct object_troubles *troubles, const struct state *state,
+                                   struct problem_list *list, uint64_t server_id);
 
 #endif

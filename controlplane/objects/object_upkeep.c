@@ -58,21 +58,37 @@ static void replace_lost_key(struct object_store *store)
     if (next->key != NULL) store_propose_settings(store, *next);
 }
 
+/* While that is recorded, the nodes' copies may be all that can be read. A move ends it only by
+ * finishing, because the bucket that is being left is not tested. */
+static void record_failing(const struct object_upkeep *upkeep, const struct store_view *view)
+{
+    Brood__ObjectStoreSettings next = *view->settings;
+    bool is_failing = upkeep->test_error != NULL;
+    if (view->phase == STORE_COPYING)
+        is_failing |=
+            next.is_failing ||
+            (view->previous != NULL && object_troubles_count_failing(upkeep->store->troubles) > 0);
+    if (!view->status.leads || is_failing == next.is_failing) return;
+    MESSAGE_SET(&next, is_failing, is_failing);
+    store_propose_settings(upkeep->store, next);
+}
+
 static void watch_bucket(struct object_upkeep *upkeep, const struct store_view *view)
 {
     struct object_store *store = upkeep->store;
-    bool is_suspect = store->suspects_bucket || upkeep->test_error != NULL;
-    if (view->bucket == NULL || (!view->status.leads && !is_suspect)) {
-        g_clear_pointer(&upkeep->test_error, g_free);
+    bool is_suspect = store->suspects_bucket || upkeep->test_error != NULL ||
+                      (view->status.leads && view->settings->is_failing);
+    bool is_watched = view->bucket != NULL && (view->status.leads || is_suspect);
+    if (is_watched && clock_boot_ms() - upkeep->tested_ms < (is_suspect ? RETEST_MS : TEST_MS))
         return;
+    g_clear_pointer(&upkeep->test_error, g_free);
+    if (is_watched) {
+        g_autoptr(GError) error = NULL;
+        store->suspects_bucket = false;
+        if (!bucket_test(view->bucket, &error)) upkeep->test_error = g_strdup(error->message);
+        upkeep->tested_ms = clock_boot_ms();
     }
-    if (clock_boot_ms() - upkeep->tested_ms < (is_suspect ? RETEST_MS : TEST_MS)) return;
-    g_autoptr(GError) error = NULL;
-    store->suspects_bucket = false;
-    bucket_test(view->bucket, &error);
-    upkeep->tested_ms = clock_boot_ms();
-    g_free(upkeep->test_error);
-    upkeep->test_error = error != NULL ? g_strdup(error->message) : NULL;
+    record_failing(upkeep, view);
 }
 
 static void publish_bucket_error(struct object_upkeep *upkeep)

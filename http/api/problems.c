@@ -80,7 +80,7 @@ void problems_add_own(struct problem_list *list, struct http_thread *thread,
         .later_agent = later,
         .unverified_foreign_agent = unverified};
     server_problems_find(list, &facts);
-    object_store_find_problems(thread->server->objects, list);
+    object_store_find_problems(thread->server->objects, state, list);
 }
 
 static void add_servers(struct problem_list *list, struct http_thread *thread,

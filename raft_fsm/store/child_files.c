@@ -76,6 +76,16 @@ const struct child_record *state_find_leaving_copy(const struct state *state, co
     return NULL;
 }
 
+const struct key_record *state_find_unsaved_removed(const struct state *state)
+{
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->removed) {
+        struct name_cursor names = name_set_after(table->indexes[KEYS_WITH_FILE_ERROR], NULL);
+        for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
+            if (copy_has_failed(key->copy_state)) return key;
+    }
+    return NULL;
+}
+
 /* A location is also needed for shared storage, and for the rollback to a state directory. */
 static bool is_only_for_files(const Brood__DataLocation *data)
 {

@@ -30,6 +30,8 @@ const char *key_returns_to(const struct key_record *key);
  * NULL. Cost: O(unconverged children). */
 const struct child_record *state_find_leaving_copy(const struct state *state, const char *node,
                                                    bool is_failing);
+/* A key or child of a removed workload whose last save has failed, or NULL. Borrowed. */
+const struct key_record *state_find_unsaved_removed(const struct state *state);
 
 /* A view of the record that owns some files. Its pointers are borrowed until the state changes. */
 struct files_owner {

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -271,6 +272,20 @@ static void describe_unrestored(GString *text, unsigned *count, const char *name
         g_string_append_printf(text, "%s%s (not restored)", *count > 1 ? "; " : "", name);
 }
 
+/* While the store fails, a saved copy may be the only one that can be read. */
+static bool has_needed_copies(const struct state *state, const char *node)
+{
+    const Brood__ObjectStoreSettings *store = state_object_settings(state);
+    if (store == NULL || !store->is_failing) return false;
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->tables)
+        if (g_hash_table_contains(table->copies, node)) return true;
+    EACH_CHILD (child, walk_children(state, NULL))
+        if (child->node == NULL && child->files != NULL &&
+            g_strcmp0(child_copy_on(child), node) == 0)
+            return true;
+    return false;
+}
+
 char *claims_describe_node(const struct state *state, const char *node)
 {
     g_autoptr(GString) text = g_string_new(NULL);
@@ -296,5 +311,7 @@ char *claims_describe_node(const struct state *state, const char *node)
     const struct child_record *leaving = state_find_leaving_copy(state, node, true);
     if (leaving != NULL) describe_unrestored(text, &count, leaving->name);
     if (count > DESCRIBED_MAX) g_string_append_printf(text, "; and %u more", count - DESCRIBED_MAX);
+    if (count == 0 && has_needed_copies(state, node))
+        return g_strdup_printf("data stays on %s: saved files, whose bucket is failing", node);
     return count > 0 ? g_strdup_printf("data stays on %s: %s", node, text->str) : NULL;
 }

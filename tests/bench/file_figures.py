@@ -218,13 +218,19 @@ def measure_durable_responses(rig):
     rig.apply("counter", [rig.counter, "durable"], channel=True)
     for service in "plain", "durable":
         rig.upload(f"{service}/k", "small")
+    shutil.copytree(rig.place / "small", rig.place / "many")
+    for number in range(20000):
+        (rig.place / "many" / f"note{number}").write_text("text")
+    rig.pack("many")
+    rig.upload("durable/many", "many")
     with contextlib.ExitStack() as stack:
-        users = rig.writer("plain/k"), rig.writer("durable/k"), rig.caller("counter/k")
+        users = *map(rig.writer, ("plain/k", "durable/k", "durable/many")), rig.caller("counter/k")
         requests = [stack.enter_context(user) for user in users]
         times = [list(map(elapsed_ms, requests)) for _ in range(100 * rig.rounds)]
-    plain, durable, durable_call = map(median, zip(*times))
+    plain, durable, many, durable_call = map(median, zip(*times))
     report("write_1_mb_database", plain, "ms")
     report("durable_response_adds", durable - plain, "ms")
+    report("durable_response_adds_with_20000_files", many - plain, "ms")
     report("durable_call_beside_files", durable_call, "ms")
     rig.brood("rm", "--purge", "plain", "durable", "counter")
 

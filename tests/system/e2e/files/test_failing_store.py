@@ -6,8 +6,9 @@ import shutil
 import pytest
 
 from tests.lib.cluster import Cluster
-from tests.lib.harness import wait_until
+from tests.lib.harness import assert_stays, wait_until
 from tests.lib.s3 import Rclone, wait_migrated
+from tests.lib.saver import objects_on
 from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.children.test_runner_features import require_wrapper
 from tests.system.e2e.files.test_copies import (
@@ -112,6 +113,54 @@ def test_a_dead_bucket_is_abandoned_and_the_copies_are_saved_anew(cluster):
             shutil.rmtree(directory(cluster, "n1", f"room/{key}"))
             start(cluster, f"room/{key}")
             assert run(cluster, "cat notes", key) == key
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2)
+def test_a_node_with_saved_copies_is_not_removed_while_the_bucket_fails(cluster):
+    deploy(cluster, saves=NEVER)
+
+    def is_refused():
+        response = cluster.request("DELETE", f"/v1/machines/{home}?dry_run")
+        return response.status == 409 and "bucket is failing" in response.text
+
+    with Rclone(cluster) as s3:
+        s3.select()
+        home = run(cluster, "echo a >notes; echo $BROOD_NODE")
+        stop(cluster)
+        assert not is_refused()
+    assert cluster.request("GET", "/v1/children/room%2Fann/files").status == 503
+    wait_until("the node is needed", is_refused)
+    brood(cluster, "cluster", "set", "--files-store", "servers")
+    assert_stays("it is needed during the move", is_refused, 2)
+    brood(cluster, "cluster", "set", "--files-store", "servers", "--abandon-data")
+    wait_until("its copy is saved anew", lambda: newest(cluster) > 1 and not is_refused(), 60)
+    brood(cluster, "drain", home)
+    start(cluster)
+    assert run(cluster, "cat notes") == "a"
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_failed_final_save_of_a_removed_service_is_a_problem_until_it_is_purged(cluster):
+    deploy(cluster, saves=NEVER | {"max_size_bytes": 65536})
+    run(cluster, "head -c 200000 /dev/urandom >video")
+    brood(cluster, "rm", "room")
+    wait_until("it is reported", lambda: "removed" in cluster.problems().get("save_failed", ""))
+    brood(cluster, "rm", "room", "--purge")
+    wait_until("that has ended", lambda: "save_failed" not in cluster.problems())
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_lost_version_is_only_a_warning_once_the_copy_is_saved_anew(cluster):
+    deploy(cluster, saves=NEVER, on_demand=AWAKE)
+    run(cluster, "echo a >notes")
+    stop(cluster)
+    for path in objects_on(cluster.server(1)).values():
+        path.unlink()
+    assert cluster.request("GET", "/v1/children/room%2Fann/files").status != 200
+    wait_until("the warning is left", lambda: "old_versions_lost" in cluster.problems("warning"))
+    wait_until("no error is", lambda: not cluster.problems("error"))
+    assert cluster.request("GET", "/v1/children/room%2Fann/files").status == 200
 
 
 @pytest.mark.timeout(180)

@@ -633,7 +633,7 @@ def test_a_failing_bucket_is_a_problem_and_a_stuck_move_can_be_reversed(cluster)
         local = os.path.join(cluster.server(1).directory, "objects")
         os.rename(local, f"{local}-lost")  # in one step, because the server still writes there
         assert saver.read(base_id).status == 404
-        wait_problem(cluster, "versions_lost", "notes")
+        wait_problem(cluster, "old_versions_lost", "notes")
 
 
 class LongLeaseKeyedCluster(KeyedCluster):
