@@ -224,6 +224,28 @@ def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
     wait_until("it can be abandoned", lambda: cluster.request("DELETE", path).status == 204)
 
 
+@pytest.mark.timeout(90)
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
+def test_a_server_that_is_still_copying_is_a_problem(cluster):
+    saver = new_saver(cluster)
+    name = saver.object_name(saver.commit(b"content")["content_id"])
+    wait_objects(cluster.running(), [name])
+    holder = followers(cluster)[-1]  # requests go to server 1
+    others = [server for server in cluster.running() if server is not holder]
+    holder.freeze()  # so that copying neither fails nor ends
+    try:
+        for server in others:
+            server.stop()
+            objects_on(server)[name].unlink()
+        for server in others:
+            server.start()
+        wait_problem(cluster, "server_copying", "lacks some")
+    finally:
+        holder.thaw()
+    wait_objects(cluster.running(), [name])
+    wait_no_problem(cluster, "server_copying")
+
+
 def partial_files(server):
     return set(pathlib.Path(server.directory).glob("objects/partial/*"))
 
@@ -378,21 +400,47 @@ def test_a_bucket_that_lists_by_time_is_emptied_but_for_its_anchor(cluster):
         wait_until("it is emptied", lambda: sorted(os.listdir(folder)) == ["anchor", *foreign])
 
 
-class DamagingRelay(socketserver.BaseRequestHandler):
-    """Changes the millionth byte that it passes on to the bucket on each connection."""
+class Relay(socketserver.BaseRequestHandler):
+    """Passes one connection on to the bucket."""
+
+    def change(self, data, offset):
+        """Edits bytes for the bucket, which follow `offset` others on the connection."""
 
     def handle(self):
         with socket.create_connection(self.server.target) as bucket:
-            selector, offset = selectors.DefaultSelector(), 1_000_000
+            selector, offset = selectors.DefaultSelector(), 0
             selector.register(self.request, selectors.EVENT_READ, bucket)
             selector.register(bucket, selectors.EVENT_READ, self.request)
             with selector, contextlib.suppress(ConnectionError):
                 while data := bytearray((ready := selector.select()[0][0]).fileobj.recv(65536)):
                     if ready.data is bucket:
-                        if 0 <= offset < len(data):
-                            data[offset] ^= 1
-                        offset -= len(data)
+                        self.change(data, offset)
+                        offset += len(data)
                     ready.data.sendall(data)
+
+
+class DamagingRelay(Relay):
+    def change(self, data, offset):
+        if offset <= 1_000_000 < offset + len(data):
+            data[1_000_000 - offset] ^= 1
+
+
+class RelayWithoutDeletions(Relay):
+    def change(self, data, offset):
+        if data.startswith(b"DELETE "):
+            raise ConnectionResetError
+
+
+@contextlib.contextmanager
+def relayed(s3, kind):
+    """Yields the bucket's URL through a Relay."""
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), kind) as relay:
+        relay.target, relay.daemon_threads = (s3.host, s3.port), True
+        threading.Thread(target=relay.serve_forever).start()
+        try:
+            yield s3.url.replace(f":{s3.port}/", f":{relay.server_address[1]}/")
+        finally:
+            relay.shutdown()
 
 
 @pytest.mark.timeout(120)
@@ -400,15 +448,23 @@ class DamagingRelay(socketserver.BaseRequestHandler):
 @pytest.mark.parametrize("kind", KINDS_IN_SEARCH)
 def test_a_save_that_is_damaged_on_its_way_to_the_bucket_is_not_committed(cluster, kind):
     saver = new_saver(cluster)
-    relay = socketserver.ThreadingTCPServer(("127.0.0.1", 0), DamagingRelay)
-    with kind(cluster) as s3, relay, contextlib.ExitStack() as stack:
-        relay.target, relay.daemon_threads = (s3.host, s3.port), True
-        threading.Thread(target=relay.serve_forever).start()
-        stack.callback(relay.shutdown)
-        s3.select(url=s3.url.replace(f":{s3.port}/", f":{relay.server_address[1]}/"))
+    with kind(cluster) as s3, relayed(s3, DamagingRelay) as url:
+        s3.select(url=url)
         saver.commit(b"small")
         refused = saver.save(LARGE)
         assert refused.status == 503 and "Digest" in refused.text, refused
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=FLAGS)
+def test_a_bucket_that_cannot_delete_is_refused_and_keeps_no_probe(cluster):
+    with Rclone(cluster) as s3, relayed(s3, RelayWithoutDeletions) as url:
+        change = {"files_store": s3.settings(url=url)}
+        wait_until(
+            "the bucket is refused",
+            lambda: "cannot delete" in cluster.request("PATCH", "/v1/cluster", change).text,
+        )
+        assert not list(s3.directory.rglob("probe-*"))
 
 
 @pytest.mark.timeout(120)
