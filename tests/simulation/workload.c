@@ -103,6 +103,15 @@ static void conclude(struct submission *submission, const struct response *respo
     if (submission->on_result != NULL) submission->on_result(submission->data, response->fault);
 }
 
+/* The store has changed since the command's object was uploaded. The real sender begins again with
+ * a new upload, because the same command would always be refused. */
+static bool has_stale_object(const Brood__Command *command, const struct response *response)
+{
+    bool has_object = command->kind_case == BROOD__COMMAND__KIND_MERGE_LINKS ||
+                      command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES;
+    return has_object && response->fault == FAULT_UNAVAILABLE && response->index != 0;
+}
+
 static void on_response(void *data, const struct response *response)
 {
     struct attempt *attempt = data;
@@ -110,7 +119,9 @@ static void on_response(void *data, const struct response *response)
     if (!submission->known && attempt->number == submission->try_number) {
         bool nothing_happened = response->status == 0 || response->fault == FAULT_NO_LEADER ||
                                 response->fault == FAULT_UNAVAILABLE;
-        if (nothing_happened || response->fault == FAULT_UNKNOWN_OUTCOME) {
+        if (has_stale_object(submission->command, response)) {
+            conclude(submission, response);
+        } else if (nothing_happened || response->fault == FAULT_UNKNOWN_OUTCOME) {
             if (!nothing_happened) coverage_count(COVERED_OPERATOR_UNKNOWN);
             try_later(submission);
         } else {
@@ -164,6 +175,7 @@ static char *describe(const Brood__Command *command)
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_ROLLOUT_REQUEST:
     case BROOD__COMMAND__KIND_KEY_REQUEST:
+    case BROOD__COMMAND__KIND_MERGE_LINKS:
     case BROOD__COMMAND__KIND_REPLACE_FILES:
     case BROOD__COMMAND__KIND_REVIEW_FILES:
     case BROOD__COMMAND__KIND_WORKLOAD_REQUEST: return g_strdup(command->idempotency_key);
