@@ -16,6 +16,7 @@ struct agent_links {
 struct link_identity {
     char *address, *key;
     struct tls_credentials *credentials;
+    uint64_t stall_id; /* 0, or a unique number once the link has been found stalled */
 };
 
 struct agent_link {
@@ -36,7 +37,7 @@ static gboolean is_same_identity(const void *first, const void *second)
 {
     const struct link_identity *a = first, *b = second;
     return strcmp(a->address, b->address) == 0 && g_strcmp0(a->key, b->key) == 0 &&
-           a->credentials == b->credentials;
+           a->credentials == b->credentials && a->stall_id == b->stall_id;
 }
 
 /* ------------------------------------------------------------------ results */
@@ -103,12 +104,17 @@ static void on_upgraded(void *data)
 static struct agent_link *link_to(struct agent_links *links, const char *address, const char *key)
 {
     g_autoptr(tls_credentials) credentials = tls_watch_current(links->tls);
-    struct link_identity wanted = {(char *)address, (char *)key, credentials};
+    struct link_identity wanted = {(char *)address, (char *)key, credentials, 0};
     struct agent_link *link = g_hash_table_lookup(links->all, &wanted);
-    if (link != NULL) return link;
+    if (link != NULL) {
+        if (!link->upgraded || !call_link_is_stalled(link->link)) return link;
+        /* TCP may give up on it even after a partition has ended, and the outcome of all of its
+         * messages is then unknown. A new link sends nothing until the agent has responded. */
+        link->identity.stall_id = ++links->last_id;
+    }
     link = g_new0(struct agent_link, 1);
     link->identity =
-        (struct link_identity){g_strdup(address), g_strdup(key), g_steal_pointer(&credentials)};
+        (struct link_identity){g_strdup(address), g_strdup(key), g_steal_pointer(&credentials), 0};
     link->links = links;
     link->messages = g_hash_table_new(g_int64_hash, g_int64_equal);
     uv_timer_init(links->loop, &link->timer);

@@ -93,6 +93,11 @@ bool call_link_is_congested(const struct link *link)
     return stream_output(link->stream)->len > CONGESTED_BYTES;
 }
 
+bool call_link_is_stalled(const struct link *link)
+{
+    return stream_is_stalled(link->stream);
+}
+
 bool call_link_is_local(const struct link *link)
 {
     return stream_is_local(link->stream);

@@ -31,6 +31,8 @@ struct link *call_link_adopt(uv_loop_t *loop, const struct stream_socket *socket
 void call_link_send(struct link *link, const struct link_frame *frame);
 /* Whether so much output is queued that no further message should be started. */
 bool call_link_is_congested(const struct link *link);
+/* See stream_is_stalled. */
+bool call_link_is_stalled(const struct link *link);
 /* See stream_is_local. */
 bool call_link_is_local(const struct link *link);
 /* Writes what the socket accepts, and closes it. No hook is called afterwards. Accepts NULL. */

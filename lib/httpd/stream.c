@@ -18,6 +18,7 @@
 #define SILENCE_S 20
 #define UNREACHABLE_MS 30000
 #define UNREACHABLE_RETRIES 3
+#define STALLED_RETRIES 2 /* the first may still be on its way */
 #define KEY_LABEL "EXPERIMENTAL brood stream"
 
 enum phase {
@@ -480,13 +481,24 @@ void stream_pause(struct stream *stream, bool paused)
     uv_idle_start(&stream->soon, on_soon);
 }
 
-bool stream_is_unreachable(const struct stream *stream)
+/* Whether the peer has ignored this many retransmissions or probes, and everything for so long. */
+static bool is_unacknowledged(const struct stream *stream, int retries, uint32_t silence_ms)
 {
     struct tcp_info info;
     socklen_t size = sizeof info;
     if (getsockopt(stream->transport.fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return false;
-    return info.tcpi_last_ack_recv >= UNREACHABLE_MS &&
-           MAX(info.tcpi_retransmits, info.tcpi_probes) >= UNREACHABLE_RETRIES;
+    return info.tcpi_last_ack_recv >= silence_ms &&
+           MAX(info.tcpi_retransmits, info.tcpi_probes) >= retries;
+}
+
+bool stream_is_unreachable(const struct stream *stream)
+{
+    return is_unacknowledged(stream, UNREACHABLE_RETRIES, UNREACHABLE_MS);
+}
+
+bool stream_is_stalled(const struct stream *stream)
+{
+    return is_unacknowledged(stream, STALLED_RETRIES, 0);
 }
 
 bool stream_is_local(const struct stream *stream)

@@ -106,6 +106,8 @@ void stream_flush(struct stream *stream);
 void stream_pause(struct stream *stream, bool paused);
 /* Whether the peer's kernel has stopped acknowledging. One that only stopped reading has not. */
 bool stream_is_unreachable(const struct stream *stream);
+/* Whether TCP is backing off, so that further output could wait for seconds or never arrive. */
+bool stream_is_stalled(const struct stream *stream);
 /* Whether both ends have the same IP address, and so are on the same machine. */
 bool stream_is_local(const struct stream *stream);
 /* Writes what the socket accepts, and closes it. No hook is called afterwards. Accepts NULL. */

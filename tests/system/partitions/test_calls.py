@@ -32,6 +32,24 @@ def test_no_call_is_repeated_after_kills_or_lost_replies(cluster):
     counters.check_histories()
 
 
+def test_a_call_is_not_queued_on_a_connection_that_the_agent_does_not_acknowledge(cluster):
+    """TCP may give up on it even after the partition, and the call's outcome would be unknown."""
+    counters = Counters(cluster, 1, idle_ms=300_000)
+    counters.release("v0")
+    counters.call_each()
+    key, node = counters.keys[0], counters.records("start")[-1].node
+    # Each thread of a server has its own connections to agents, and a client stays with a thread.
+    with counters.connect(1) as connection:
+        assert counters.call(connection, key)
+        cluster.wires.block_ports(node, cluster.node(node)["http"].partition(":")[2])
+        for delivered in "unknown", "no":
+            counters.call(connection, key, seconds=5)
+            assert counters.calls[-1].delivered == delivered, counters.calls[-1]
+        cluster.wires.mend()
+        assert counters.call(connection, key), counters.calls[-1]
+    counters.check_safety()
+
+
 @pytest.mark.timeout(240)
 def test_durable_counters_stay_exact_under_faults_while_workers_constantly_give_way(cluster):
     counters = Counters(cluster, 12, idle_ms=300_000, durable=slice(None), max_running=3)

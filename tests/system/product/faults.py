@@ -25,7 +25,7 @@ class FaultDriver(FilesDriver):
         self.stolen = {}  # the Credentials that each member had before a fault, by its name
         self.mark = None  # what was acknowledged at some time: the names, and the counts
         self.revoked = []  # those of all machines that were ever removed
-        self.has_ended_partition = False  # in the current step
+        self.has_booted = False  # in the current step
 
     def machines(self, names):
         return [self.fleet[name] for name in names]
@@ -242,7 +242,6 @@ class FaultDriver(FilesDriver):
     def mend(self):
         self.fleet.note("# on all machines: iptables -F")
         self.fleet.wires.mend()
-        self.has_ended_partition = True
 
     def fill_disk(self, name, free_mib):
         disk = self.fleet[name].disk
@@ -276,7 +275,7 @@ class FaultDriver(FilesDriver):
     def boot(self, names):
         for machine in self.machines(names):
             machine.boot()
-            self.has_ended_partition = True
+            self.has_booted = True
 
     def change_addresses(self, names):
         for machine in self.machines(names):

@@ -56,7 +56,7 @@ class Observation:
     memory: dict  # what properties keep for the later steps of the sequence
     reply: Reply | None = None
     has_fault: bool = False  # the step is a fault, or one has struck during it
-    follows_partition: bool = False  # in the previous step, a machine has become reachable again
+    follows_boot: bool = False  # of a machine, in the previous step
     requests: list = None  # those that the users have sent during the step
     new_problems: list = None  # those that the status has begun to report during the step
     # Once the cluster is quiet: the exit code of `brood status`, and then the last Request of the
@@ -384,8 +384,8 @@ def no_request_fails_needlessly(seen):
     for request in seen.requests:
         target = request.target
         labels = {ANY, "calls"} if target == NAMES else target.labels
-        # A server's connection to an agent can time out just after a partition has ended.
-        is_cut_off = seen.follows_partition and "agent cannot be reached" in request.text
+        # After a quick reboot, a server may learn only from a call that its connection is gone.
+        is_cut_off = seen.follows_boot and "agent cannot be reached" in request.text
         is_excused = seen.users.excuse(seen.after, target) or is_cut_off
         if not (request.has_succeeded or is_excused or allowed & {*labels, request.machine}):
             failed.setdefault((target, request.status), []).append(request)

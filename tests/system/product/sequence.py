@@ -91,7 +91,7 @@ class Sequence:
         seen = Observation(step, before, after, self.driver, self.memory)
         if self.last:
             seen.histories_before = self.last.histories
-            seen.follows_partition = self.driver.has_ended_partition
+            seen.follows_boot = self.driver.has_booted
             seen.served_before = {
                 key for key, visit in self.last.visits.items() if visit.has_succeeded
             }
@@ -101,7 +101,7 @@ class Sequence:
         )
         self.journal.begin_period()
         self.users.begin_period()
-        self.driver.model, self.driver.has_ended_partition = after, False
+        self.driver.model, self.driver.has_booted = after, False
         self.choose_admin(before, after)
         term = self.last and self.driver.get("cluster")["term"]
         drafts = [key for key in before.targets if key.service == DRAFTS and step.loses]
@@ -210,7 +210,7 @@ class Sequence:
             seen.histories_before = seen.histories
         seen.status = self.driver.admin.inspect("status").returncode
         seen.visits = users.visit_all(
-            model, is_recovering=seen.has_fault or bool(seen.step.may_fail)
+            model, is_recovering=seen.has_fault or seen.follows_boot or bool(seen.step.may_fail)
         )
         served = [target for target, visit in seen.visits.items() if visit.has_succeeded]
         seen.audits = {target: users.audit(target, seen.visits[target]) for target in served}
