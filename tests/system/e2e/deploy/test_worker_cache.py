@@ -155,8 +155,9 @@ def test_requests_are_refused_and_alarms_overdue_only_while_every_worker_is_in_u
 
 def test_a_worker_that_was_woken_for_an_alarm_is_the_first_to_give_way(cluster):
     deploy_workers(cluster, on_demand={"max_running": 3})
-    call(cluster, "t", body=str(now_ms() + 5000).encode())
+    call(cluster, "t", body=str(now_ms() + int(6000 * cluster.slow)).encode())
     for key in "abc":
+        time.sleep(0.5 * cluster.slow)  # reported ages are as inexact as the reports are late
         call(cluster, key)
     expect_awake(cluster, "bct")
     wait_until("the alarm has fired", lambda: "alarm" in cluster.get(path("t") + "/state").text)
