@@ -202,6 +202,15 @@ def test_a_server_is_not_removed_before_its_successor_has_the_objects(cluster):
         successor.end()
 
 
+def restart_without(servers, name):
+    """All are stopped before any starts, so that none copies the object from another."""
+    for server in servers:
+        server.stop()
+        objects_on(server)[name].unlink()
+    for server in servers:
+        server.start()
+
+
 @pytest.mark.timeout(90)
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
@@ -212,12 +221,7 @@ def test_a_dead_server_is_not_removed_while_it_has_the_only_copy(cluster):
     dead.stop()
     path = f"/v1/machines/server-{dead.number}?dry_run"
     wait_until("it could be removed", lambda: cluster.request("DELETE", path).status == 204)
-    others = cluster.running()
-    for server in others:
-        server.stop()
-        objects_on(server)[name].unlink()
-    for server in others:
-        server.start()
+    restart_without(cluster.running(), name)
     wait_problem(cluster, "versions_not_copied", "notes")
     wait_until("it is refused", lambda: "only copy" in cluster.request("DELETE", path).text)
     path += "&abandon_data"
@@ -234,11 +238,7 @@ def test_a_server_that_is_still_copying_is_a_problem(cluster):
     others = [server for server in cluster.running() if server is not holder]
     holder.freeze()  # so that copying neither fails nor ends
     try:
-        for server in others:
-            server.stop()
-            objects_on(server)[name].unlink()
-        for server in others:
-            server.start()
+        restart_without(others, name)
         wait_problem(cluster, "server_copying", "lacks some")
     finally:
         holder.thaw()
