@@ -26,7 +26,7 @@ static struct {
 
 const struct cli_option pace_options[] = {
     {"rolling", 0, OPTION_FIELD(&options.pace, field_number, "max_parallel", "N"),
-     "Stop N replicas at a time (default: update.max_parallel)"},
+     "Stop N replicas or workers at a time (default: update.max_parallel)"},
     {"stable", 0, OPTION_FIELD(&options.pace, field_duration, "stable_ms", "DURATION"),
      "How long a new process must stay ready (default: update.stable_ms)"},
     {"force", 0, OPTION_FLAG(&options.force),

@@ -7523,7 +7523,7 @@ components:
       description: "The `update` of a manifest."
       required: ["max_parallel", "stable_ms", "deadline_ms", "max_failures", "on_failure", "start_first", "canary"]
       properties:
-        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "How many children are replaced at a time; 0 means all."}
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "How many children are replaced at a time; 0 means all. Unless it is given, workers on demand are replaced in large batches once a few have passed."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "How long a new process must stay ready."}
         deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The longest time that the rollout waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
         max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
@@ -7677,7 +7677,7 @@ components:
       description: "The `update` of a manifest."
       additionalProperties: false
       properties:
-        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "How many children are replaced at a time; 0 means all."}
+        max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "How many children are replaced at a time; 0 means all. Unless it is given, workers on demand are replaced in large batches once a few have passed."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 2000, "description": "How long a new process must stay ready."}
         deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the rollout waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
         max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}

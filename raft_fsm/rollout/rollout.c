@@ -453,7 +453,7 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct rollou
         switch (action.kind) {
         case PACER_BEGIN:
             state->begun_steps += 1;
-            if (step_uses_slot(step)) in_slot = step->change;
+            if (step_uses_slot(step) && !step_is_of_worker(step)) in_slot = step->change;
             step_begin(state, step);
             step_index_update(state, step);
             book_destination(state, step, action.destination);

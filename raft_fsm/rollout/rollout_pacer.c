@@ -66,6 +66,9 @@ struct tally {
     bool tries_sleeper;         /* a sleeper's step is open, or worker_trial_is_in_doubt */
     enum canary_rank best_rank; /* see canary_best_rank */
 
+    bool is_in_batch;  /* it holds a slot, so its further keys need only batch_room */
+    size_t batch_room; /* see worker_batch_room */
+
     bool shares_slot;      /* its first slot has gone to a replica that is down */
     bool cannot_move;      /* a search of all nodes has found no capacity for the target */
     bool is_ordered;       /* `order` has been worked out */
@@ -186,6 +189,10 @@ static struct tally *tally_of(const struct pacer *pacer, const struct change *ch
         if (step_is_open(step) && !is_stranded(pacer, step)) tally->tries_sleeper = true;
     if (worker_trial_is_in_doubt(change)) tally->tries_sleeper = true;
     if (canary_needs_promotion(change)) tally->best_rank = canary_best_rank(pacer->state, change);
+    if (change_has_batches(change)) {
+        tally->is_in_batch = finds_step(pacer, steps_of_change(change, STEPS_IN_BATCH));
+        tally->batch_room = worker_batch_room(pacer->state, change);
+    }
     tally->order = decided(MAY_BEGIN);
     g_hash_table_insert(pacer->tallies, (void *)change, tally);
     return tally;
@@ -542,12 +549,14 @@ static bool needs_slot(const struct pacer *pacer, const struct step *step)
     return step_uses_slot(step) && !keeps_slot(pacer, step);
 }
 
-/* slot_limit_of in step_index.c must not omit a step that this function exempts. */
+/* next_in_phase and slot_limit_of in step_index.c must not omit a step that this exempts. */
 static bool lacks_slot(const struct pacer *pacer, const struct step *step,
                        const struct child_record *child)
 {
     if (!needs_slot(pacer, step) || joins_shared_slot(pacer, step, child)) return false;
     if (rollout_is_rollback(pacer->rollout) && !child_is_up(child)) return false;
+    const struct tally *tally = tally_of(pacer, step->change);
+    if (tally->is_in_batch) return tally->batch_room == 0;
     return pacer->used_slots >= step->change->update->max_parallel;
 }
 
@@ -663,7 +672,12 @@ static void account(struct pacer *pacer, const struct step *step, const struct d
         budget_take(&pacer->budget, state_child(pacer->state, step->name),
                     step->change->update->max_parallel);
     if (decision->takes_slot) pacer->used_slots += 1;
-    if (decision->shares_slot) tally_of(pacer, step->change)->shares_slot = true;
+    struct tally *tally = tally_of(pacer, step->change);
+    if (decision->shares_slot) tally->shares_slot = true;
+    if (decision->takes_slot && change_has_batches(step->change)) {
+        tally->is_in_batch = true;
+        if (tally->batch_room > 0) tally->batch_room -= 1; /* a rollback may exceed it */
+    }
     if (step->state == STEP(WAITING)) pacer->moving = true;
 }
 
@@ -674,22 +688,38 @@ static void begin_phase(struct pacer *pacer, size_t phase)
     pacer->after_change = steps_of_rollout(pacer->rollout, phases[phase]);
 }
 
+/* Goes on to the next change that has a step with a free slot, or is in the middle of a batch. */
+static bool enter_next_change(struct pacer *pacer, size_t used_slots)
+{
+    struct step_search search = pacer->after_change;
+    search.used_slots = used_slots;
+    const struct step *step = steps_next(pacer->rollout, &search);
+    const struct change *batch =
+        change_next_with_step(pacer->rollout, pacer->change, STEPS_IN_BATCH);
+    if (batch != NULL && (step == NULL || batch <= step->change)) step = change_step(batch, 0);
+    if (step == NULL) return false;
+    pacer->change = step->change;
+    pacer->in_change = steps_of_change(step->change, search.classes);
+    pacer->in_change.first = (size_t)(step - pacer->rollout->steps);
+    pacer->after_change.first = pacer->in_change.end;
+    return true;
+}
+
+static const struct step *next_in_change(struct pacer *pacer, size_t used_slots)
+{
+    const struct tally *tally = tally_of(pacer, pacer->change);
+    bool has_own_slots = tally->shares_slot || (tally->is_in_batch && tally->batch_room > 0);
+    pacer->in_change.used_slots = has_own_slots ? 0 : used_slots;
+    return steps_next(pacer->rollout, &pacer->in_change);
+}
+
 /* Leaves out the steps that are known to wait. Returns NULL at the end of the phase. */
 static const struct step *next_in_phase(struct pacer *pacer)
 {
     size_t used_slots = phases[pacer->phase] == STEPS_FETCHED ? 0 : pacer->used_slots;
-    if (pacer->change != NULL) {
-        pacer->in_change.used_slots = tally_of(pacer, pacer->change)->shares_slot ? 0 : used_slots;
-        const struct step *step = steps_next(pacer->rollout, &pacer->in_change);
-        if (step != NULL) return step;
-    }
-    pacer->after_change.used_slots = used_slots;
-    const struct step *step = steps_next(pacer->rollout, &pacer->after_change);
-    if (step == NULL) return NULL;
-    pacer->change = step->change;
-    pacer->in_change = pacer->after_change;
-    pacer->in_change.end = step->change->first_step + step->change->step_count;
-    pacer->after_change.first = pacer->in_change.end;
+    const struct step *step = pacer->change != NULL ? next_in_change(pacer, used_slots) : NULL;
+    while (step == NULL && enter_next_change(pacer, used_slots))
+        step = next_in_change(pacer, used_slots);
     return step;
 }
 

@@ -1,6 +1,7 @@
 /* rollout_pacer.h — plans what a running rollout does next. A step may begin after the entries
- * that it names, within max_parallel and the number of canaries, as far as the availability budget
- * allows, and if the new process has a node. Pure: the pacer never changes the state.
+ * that it names, within max_parallel (for keys, usually a batch) and the number of canaries, as far
+ * as the availability budget allows, and if the new process has a node. Pure: the pacer never
+ * changes the state.
  *
  * A plan is a sequence of actions and a conclusion. The caller carries out each action before it
  * asks for the next, because an action can use up the room on a node that the next one needs. */

@@ -16,6 +16,12 @@
 #define SLEEPERS_TRIED_MAX 3
 /* A release fails once the keys that have failed outnumber those that have passed by this many. */
 #define FAILURE_MARGIN 3
+/* Batches begin once the keys that have passed outnumber those that have failed by this many. */
+#define PROOF_MARGIN 3
+/* Up to this many awake keys, PROOF_MARGIN of them are more than a tenth, so one goes ahead. */
+#define FEW_KEYS (10 * PROOF_MARGIN)
+/* Enough to keep a node busy. More would only wait for it, while their users wait for them. */
+#define BATCH_KEYS_PER_NODE 64
 
 static bool is_awake(const struct child_record *worker)
 {
@@ -197,11 +203,22 @@ bool worker_trial_is_in_doubt(const struct change *change)
     return false;
 }
 
+/* Whether the failures would reach the margin even if all keys that are being tried passed. */
+static bool is_outvoted(const struct change *change)
+{
+    uint32_t needed = change->canary_state.keys_passed + FAILURE_MARGIN;
+    EACH_STEP_OF_CHANGE (step, change, STEPS_IN_PROGRESS) {
+        if (change->canary_state.keys_failed < needed) break;
+        needed += step->counts;
+    }
+    return change->canary_state.keys_failed >= needed;
+}
+
 static bool has_failed(const struct state *state, const struct change *change)
 {
     uint32_t passed = change->canary_state.keys_passed, failed = change->canary_state.keys_failed;
+    if (is_outvoted(change)) return true;
     if (failed <= passed || worker_trial_is_in_doubt(change)) return false;
-    if (failed >= passed + FAILURE_MARGIN) return true;
     if (passed > 0 || worker_trial_choose(state, change) != NULL) return false;
     EACH_STEP_OF_CHANGE (step, change, STEPS_WAITING) {
         if (step->wakes ||
@@ -252,6 +269,33 @@ bool worker_trial_review(struct state *state, struct change *change)
     EACH_STEP_OF_CHANGE (step, change, STEPS_DOUBTFUL)
         if (!has_former_process(state, step)) worker_step_excuse(state, step);
     return true;
+}
+
+/* ------------------------------------------------------------------ batches */
+
+/* How many of `places` are left by the change's steps in `classes`. */
+static size_t count_free(const struct state *state, const struct change *change, uint32_t classes,
+                         size_t places)
+{
+    EACH_STEP_OF_CHANGE (step, change, classes) {
+        if (places == 0) break;
+        const struct child_record *worker = state_child(state, step->name);
+        if (step_uses_slot(step) && (worker == NULL || !child_is_stranded(state, worker)))
+            places -= 1;
+    }
+    return places;
+}
+
+/* A key of a batch gives up its place when it is ready, although it is still being watched. */
+size_t worker_batch_room(const struct state *state, const struct change *change)
+{
+    const struct canary_state *votes = &change->canary_state;
+    if (votes->keys_passed >= votes->keys_failed + PROOF_MARGIN) {
+        size_t places = BATCH_KEYS_PER_NODE * MAX(state_node_count(state), 1);
+        return count_free(state, change, STEPS_STARTING, MIN(places, LIMIT_COMMAND_CHILDREN));
+    }
+    bool goes_ahead = change->step_count <= FEW_KEYS && votes->keys_passed == 0;
+    return count_free(state, change, STEPS_IN_BATCH, goes_ahead ? 1 : PROOF_MARGIN);
 }
 
 /* -------------------------------------------------------------------- steps */

@@ -30,6 +30,9 @@ bool worker_trial_review(struct state *state, struct change *change);
 /* Whether more keys have failed than passed, and others are being tried. No further step begins. */
 bool worker_trial_is_in_doubt(const struct change *change);
 void worker_trial_count_pass(struct change *change);
+/* How many more steps may begin now in a change for which change_has_batches holds. Only a few keys
+ * are tried until enough have passed. Cost: O(starting steps). */
+size_t worker_batch_room(const struct state *state, const struct change *change);
 
 /* Called when a worker's step begins; wakes its sleeper if it has one. Returns whether the caller
  * still has to apply the step to a worker that was awake. */

@@ -91,6 +91,8 @@ bool revision_has_update(const struct revision *revision, const Brood__UpdatePol
 {
     const Brood__UpdatePolicy *own = revision->rule->update;
     if (own == NULL || update == NULL) return own == update;
+    if (revision->count == COUNT_ON_DEMAND && !own->has_max_parallel != !update->has_max_parallel)
+        return false;
     return own->max_parallel == update->max_parallel && own->stable_ms == update->stable_ms &&
            own->deadline_ms == update->deadline_ms && own->on_failure == update->on_failure &&
            own->max_failures == update->max_failures && !own->start_first == !update->start_first &&

@@ -38,6 +38,11 @@ bool step_uses_slot(const struct step *step)
     return step->disrupts && step->change->update->max_parallel > 0 && !is_doubtful(step);
 }
 
+bool change_has_batches(const struct change *change)
+{
+    return revision_count(change->to) == COUNT_ON_DEMAND && !change->update->has_max_parallel;
+}
+
 static bool stops_replica(const struct step *step, const struct child_record *child)
 {
     if (!step->disrupts || child->is_worker) return false;
@@ -86,6 +91,8 @@ static uint32_t classes_of(const struct state *state, const struct step *step,
     if (!is_open && is_put && step->state != STEP(DONE) && !step->excused)
         classes |= STEPS_ABANDONED;
     if (is_in_progress && step_uses_slot(step)) classes |= STEPS_IN_SLOT;
+    if ((classes & STEPS_IN_SLOT) != 0 && change_has_batches(step->change))
+        classes |= STEPS_IN_BATCH;
     if (!waits && step_uses_slot(step)) classes |= STEPS_HAD_SLOT;
     if (waits && step->surge != SURGE_NONE) classes |= STEPS_SURGED;
     if (step->was_stranded) classes |= STEPS_WAS_STRANDED;

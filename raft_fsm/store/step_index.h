@@ -38,6 +38,7 @@ enum step_class {
     STEPS_DOUBTFUL = 1 << 22,     /* it is in progress, for a worker whose failure does not count */
     STEPS_DISRUPTING = 1 << 23,   /* it can take a replica that is not stopped out of service */
     STEPS_INHERITED = 1 << 24,    /* its child had the target already, and is not a canary */
+    STEPS_IN_BATCH = 1 << 25,     /* it is in STEPS_IN_SLOT, and change_has_batches holds */
 
     STEPS_DOWN = STEPS_DOWN_PRUNE | STEPS_DOWN_PUT | STEPS_DOWN_OTHER,
     STEPS_UP = STEPS_UP_PRUNE | STEPS_UP_SURPLUS | STEPS_UP_STOP | STEPS_UP_PUT | STEPS_UP_OTHER,
@@ -49,6 +50,9 @@ enum step_class {
 bool child_is_stranded(const struct state *state, const struct child_record *child);
 /* Whether the step counts for max_parallel while it is in progress. */
 bool step_uses_slot(const struct step *step);
+/* Whether the change replaces workers, and nobody has given it a max_parallel. It waits for a slot
+ * like any other, but then takes as many as its batches need. */
+bool change_has_batches(const struct change *change);
 
 /* ---- Queries. The rollout must be active. Steps are borrowed from it. */
 

@@ -335,6 +335,7 @@ def main():
     parser.add_argument("--repeats", type=int, default=3, help="of what is told as a median")
     parser.add_argument("--keys", type=int, default=1000000, help="asleep in key_figures")
     parser.add_argument("--awake", type=int, default=2000, help="idle keys in file_figures")
+    parser.add_argument("--replaced", type=int, default=1000, help="keys in key_rollout_figures")
     parser.add_argument("--kills", type=int, default=5, help="of each leader in failover_figures")
     parser.add_argument(
         "--minutes", type=float, default=10, help="of load for each setting in election_figures"

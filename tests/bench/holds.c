@@ -161,6 +161,11 @@ static void services(void)
         submit(key_request(key, false));
     }
     submit(advance_keys("web"));
+    settle(NULL);
+    situation = "the most running workers, in batches";
+    submit(apply_manifest("{'update':{'stable_ms':0},'children':[{'name':'web','command':['y'],"
+                          "'channel':true,'count':'on_demand','on_demand':{'max_running':%u}}]}",
+                          workers));
     operate_service();
 }
 

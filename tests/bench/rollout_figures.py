@@ -3,13 +3,16 @@
 import json
 import signal
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from tests.bench.bench import cpu_ns, group, median, memory_kib, report
 from tests.lib.cluster import Cluster
 from tests.lib.harness import free_port, wait_until
-from tests.lib.programs import NOWHERE
+from tests.lib.managed import ManagedCluster
+from tests.lib.programs import CLOSED, NOWHERE, connect, send_request
 
 WRITES = 50
+VISITORS = 64
 # The log in memory, up to 32 MiB with or without generations, would hide what they take.
 SHORT_LOG = ["--snapshot-threshold", "64", "--snapshot-trailing", "16"]
 
@@ -138,3 +141,63 @@ def rollout_figures(bench):
             measure(cluster)
         finally:
             cluster.stop()
+
+
+def measure_keys(cluster, count):
+    """Returns the seconds for waking the keys, for a release and for its rollback. The last two
+    include `stable` twice: for the first keys, and for the last."""
+    connections = [connect(cluster.address(cluster.wait_leader())) for _ in range(VISITORS)]
+
+    def brood(*arguments, stdin=None):
+        done = cluster.run(*arguments, stdin=stdin, timeout=600)
+        assert done.returncode == 0, f"{arguments}: {done.stdout}{done.stderr}"
+
+    def apply(seconds):
+        manifest = {"name": "room", "count": "on_demand", "command": ["sleep", str(seconds)]}
+        manifest["on_demand"] = {"idle_ms": 0, "max_running": count}
+        brood("apply", "-f", "-", stdin=json.dumps(manifest))
+
+    def visit(first):
+        connection = connections[first]
+        for key in range(first, count, VISITORS):
+            response = send_request(connection, "PUT", f"/v1/services/room/workers/k{key}")
+            assert response.status in (200, 201), response
+
+    def wake():
+        with ThreadPoolExecutor(VISITORS) as pool:
+            list(pool.map(visit, range(VISITORS)))
+
+    def elapsed(function, *arguments):
+        began = time.monotonic()
+        function(*arguments)
+        taken = time.monotonic() - began
+        wait_until(
+            "all keys run", lambda: cluster.api("GET", "/v1/services/room")["ready"] == count
+        )
+        return taken
+
+    apply(100001)
+    wake()  # creates the keys, and completes the handshakes
+    time.sleep(3)  # until the release counts as one that has worked
+    brood("stop", *(f"room/k{key}" for key in range(count)))
+    times = elapsed(wake), elapsed(apply, 100002), elapsed(brood, "rollback", "room")
+    brood("rm", "--purge", "room")
+    for connection in connections:
+        connection.close()
+    return times
+
+
+@group
+def key_rollout_figures(bench):
+    """A release and a rollback of --replaced awake keys, with the default update policy,
+    beside waking them. Three machines from `brood init`."""
+    cluster = ManagedCluster(bench.options, bench.directory(), free_port(), lease_ms=15000)
+    try:
+        cluster.start()
+        count = bench.options.replaced
+        rounds = [measure_keys(cluster, count) for _ in range(bench.options.repeats)]
+    finally:
+        cluster.stop()
+        CLOSED.clear()  # a later cluster may get the same ports
+    for name, times in zip(("wake", "release", "rollback"), zip(*rounds)):
+        report(f"{name}_of_all_keys", median(times), "s")

@@ -572,6 +572,27 @@ static void check_step(const struct state *state, const struct step *step)
     if (passes && step->action == STEP_ACTION(RELOAD) && child != NULL) check_reloaded(step, child);
 }
 
+/* Until a key has passed, a release begins with no key while it is trying another one. */
+static void check_first_key(const struct state *state, const struct change *change)
+{
+    if (revision_count(change->to) != COUNT_ON_DEMAND || rollout_is_rollback(change->rollout) ||
+        !rollout_is_active(change->rollout) || change->canary_state.keys_passed > 0)
+        return;
+    if (change->update->has_max_parallel) return;
+    unsigned tried = 0;
+    bool begins = false;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = &change->rollout->steps[change->first_step + i];
+        if (!step->disrupts || !step->counts || step->state != STEP(STARTING)) continue;
+        const struct child_record *worker = state_child(state, step->name);
+        if (worker == NULL || worker->node == NULL || is_on_lost_node(state, worker)) continue;
+        tried += 1;
+        begins |= step->since_index == state_index(state) && step->failures == 0;
+    }
+    if (begins && tried > 1)
+        world_fail("%s replaces %u keys before any has passed", change->rollout->head->id, tried);
+}
+
 /* A restart or reload leaves it to the release to reach the count of its manifest. */
 static bool must_reach_count(const Brood__Rollout *head)
 {
@@ -774,6 +795,8 @@ static void check_rollout(const struct rollout *rollout, const struct entry *ent
     if (head->superseded_by != NULL) coverage_count(COVERED_SUPERSEDED);
     for (size_t i = 0; i < rollout->step_count; i++)
         check_step(state, &rollout->steps[i]);
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        check_first_key(state, change);
     if (!rollout_is_active(rollout) || head->state == ROLLOUT(PAUSED)) check_end(state, rollout);
 }
 

@@ -39,6 +39,7 @@ Suite *suite_tokens(void);
 Suite *suite_join(void);
 Suite *suite_canaries(void);
 Suite *suite_failing_workers(void);
+Suite *suite_key_batches(void);
 Suite *suite_handoff(void);
 Suite *suite_overlap(void);
 Suite *suite_snapshot(void);

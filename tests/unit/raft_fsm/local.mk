@@ -17,6 +17,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_era.c \
 	tests/unit/raft_fsm/test_adoption.c \
 	tests/unit/raft_fsm/test_failing_workers.c \
+	tests/unit/raft_fsm/test_key_batches.c \
 	tests/unit/raft_fsm/test_file_adoption.c \
 	tests/unit/raft_fsm/test_files.c \
 	tests/unit/raft_fsm/test_handoff.c \

@@ -15,6 +15,7 @@ int main(void)
     srunner_add_suite(runner, suite_join());
     srunner_add_suite(runner, suite_canaries());
     srunner_add_suite(runner, suite_failing_workers());
+    srunner_add_suite(runner, suite_key_batches());
     srunner_add_suite(runner, suite_members());
     srunner_add_suite(runner, suite_surge());
     srunner_add_suite(runner, suite_stop_plan());

@@ -314,3 +314,26 @@ def test_a_child_with_ports_has_not_served_before_it_is_ready(cluster, tmp_path,
             cluster.kill("agent-n1")
         assert release.result().returncode == 10
     assert cluster.api("POST", "/v1/names/room/call?timeout_ms=30000", b"1") == [2, "xx"]
+
+
+def test_a_faulty_release_reaches_few_keys_and_a_good_one_replaces_them_together(cluster, tmp_path):
+    """One key at a time would take 80 seconds."""
+
+    def apply(version, rest):
+        command = ["/bin/sh", "-c", f"touch {tmp_path}/{version}.$BROOD_KEY; {rest}"]
+        entry = {"name": "room", "count": "on_demand", "command": command}
+        return cluster.run("apply", "-f", "-", "--timeout", "40s", stdin=json.dumps(entry))
+
+    def reached(version):
+        return len(list(tmp_path.glob(f"{version}.*")))
+
+    assert apply(1, "exec sleep 1000").returncode == 0
+    assert cluster.run("start", *(f"room/k{number}" for number in range(40))).returncode == 0
+    assert apply(2, "exec sleep 1000").returncode == 0
+    assert reached(2) == 40
+    assert cluster.run("stop", "room/k0").returncode == 0
+
+    assert apply(3, "sleep 0.5; exit 1").returncode != 0
+    assert 3 <= reached(3) <= 6
+    service = cluster.api("GET", "/v1/services/room")
+    assert service["ready"] >= 39 and not service["mixed"]
