@@ -54,6 +54,7 @@ void peer_reports_put(struct peer_reports *reports, const Brood__Cluster *view, 
                                    .received_ms = now_ms,
                                    .date_ms = view->answered_at,
                                    .certificate_version = view->certificate_version,
+                                   .erased_index = view->erased_index,
                                    .clock_skew_ms = clock_skew_ms(view->answered_at),
                                    .round_trips_ms = {now_ms - sent_ms},
                                    .problems = g_ptr_array_new_with_free_func(message_free)};

@@ -19,6 +19,7 @@ struct peer_report {
     int64_t clock_skew_ms;         /* how far its time of day was ahead of this server's */
     uint64_t round_trips_ms[3];    /* of the last polls, the newest first; 0: not known */
     uint64_t certificate_version;  /* see tls_identity.authority_version */
+    uint64_t erased_index;         /* of its disk: see object_store_erased_index */
     GPtrArray *problems;           /* Brood__ClusterProblem: those of the server itself */
 };
 /* The shortest recent round trip, which neither a handshake nor a brief stall affects. */

@@ -696,6 +696,7 @@ paths:
       summary: "Get a child"
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
+        - {"name": "removed", "in": "query", "description": "Also return a child or key that was removed with its workload, if its data is kept", "schema": {"type": "boolean"}}
         - name: explain
           in: query
           description: "Instead of the child, return for each node why the child would or would not be placed there (Placing)"
@@ -1366,7 +1367,8 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
         - {"name": "version", "in": "query", "description": "The version to restore or, with `from`, to copy", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
-        - {"name": "from", "in": "query", "description": "The child whose files are copied, which requires the right `operate`. A new key also gets the parameters of a key of the same service", "schema": {"type": "string"}}
+        - {"name": "from", "in": "query", "description": "The child whose files are copied, which requires the right `operate`. It may have been removed with its workload. A new key also gets those of its parameters that its own service has. If `name` and `from` are on-demand services, one batch of the keys is copied", "schema": {"type": "string"}}
+        - {"name": "cursor", "in": "query", "description": "For the copy of a service: the `next_cursor` of the previous batch", "schema": {"type": "string"}}
         - {"name": "replace", "in": "query", "description": "Upload or copy even if the child already has files", "schema": {"type": "boolean"}}
         - {"name": "abandon_data", "in": "query", "description": "Do not save the child’s latest changes first", "schema": {"type": "boolean"}}
         - {"name": "parameters", "in": "query", "description": "The parameters of a new key, as a JSON object", "schema": {"type": "string", "example": "{}"}}
@@ -1384,8 +1386,8 @@ paths:
         content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
       responses:
         "200":
-          description: "The child. With `dry_run`: a Step"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
+          description: "The child. With `dry_run`: a Step. For the copy of a service: KeysCopied"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}, "x-alternative-schema": {"$ref": "#/components/schemas/KeysCopied"}}}
         "201":
           description: "The key was created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
@@ -1616,7 +1618,7 @@ paths:
       operationId: deleteApplication
       tags: ["apply"]
       summary: "Remove all workloads of an application"
-      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads and their states. Its restart strategy is kept."
+      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads. Their data is kept until it is purged. Its restart strategy is kept."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
@@ -1945,9 +1947,9 @@ paths:
       operationId: deleteService
       tags: ["services"]
       summary: "Remove a service and its replicas"
-      description: "For the cluster's `retention_ms`, `POST /v1/applications/{name}/rollback` restores a deployed workload with its secrets."
+      description: "For the cluster's `retention_ms`, `POST /v1/applications/{name}/rollback` restores a deployed workload with its secrets. Its states, keys and saved files are kept until they are purged."
       parameters:
-        - {"name": "purge", "in": "query", "description": "Also erase its states, keys and saved files, and its specs and secrets in the stored rollouts, even if it was removed earlier. This cannot be undone", "schema": {"type": "boolean"}}
+        - {"name": "purge", "in": "query", "description": "Also erase its states, keys and saved files, and its specs and secrets in the stored rollouts, even if it was removed earlier. This cannot be undone. `wait` then also waits until the files are erased everywhere", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/force"}
@@ -1979,6 +1981,7 @@ paths:
       summary: "List the keys of an on-demand service"
       description: "Includes sleeping workers, and wakes none."
       parameters:
+        - {"name": "removed", "in": "query", "description": "If the service has been removed, list the keys that are kept", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
@@ -2436,7 +2439,7 @@ paths:
         - {"name": "node", "in": "query", "description": "A node that is drained", "schema": {"type": "string"}}
         - {"name": "machine", "in": "query", "description": "A machine that is removed", "schema": {"type": "string"}}
         - {"name": "server", "in": "query", "description": "A server that joins", "schema": {"type": "string"}}
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "reloaded", "deployed", "rolled_back", "drained", "rebalanced", "joined"]}}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "erased", "reloaded", "deployed", "rolled_back", "drained", "rebalanced", "joined"]}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/since"}
         - {"$ref": "#/components/parameters/stale"}
@@ -5364,7 +5367,7 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "proxy_url", "recovery_public_key", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "erased_index", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "proxy_url", "recovery_public_key", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         name: {"type": "string", "nullable": true, "description": "The name that its operator has given the cluster, or null."}
@@ -5412,6 +5415,7 @@ components:
         ca: {"$ref": "#/components/schemas/ClusterAuthority"}
         key_rotation: {"$ref": "#/components/schemas/ClusterKeyRotation"}
         certificate_version: {"type": "integer", "format": "int64", "description": "Rises when the responding server has renewed its certificate after a change of `ca`. 0 if `ca` is null."}
+        erased_index: {"type": "integer", "format": "int64", "description": "The responding server's disk has no saved files that were purged up to this index."}
         problems: {"type": "array", "items": {"$ref": "#/components/schemas/ClusterProblem"}, "description": "Only the problems of the responding server itself. GET /v1/status has those of the whole cluster."}
         flush_ms: {"type": "integer", "format": "int64", "description": "The median duration of the responding server's last nine writes to its Raft log."}
         max_outage_ms: {"type": "integer", "format": "int64", "description": "0: witnesses are off."}
@@ -5818,6 +5822,24 @@ components:
         name: {"type": "string", "description": "Up to 32 of `a-z0-9_`. The worker gets `BROOD_PARAM_<NAME>`. Required."}
         default: {"type": "string", "maxLength": 256, "nullable": true, "description": "Without a default, the parameter is required."}
         pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a given value must match."}
+    KeysCopied:
+      type: "object"
+      description: "The outcome for one batch of the keys that are copied from one service to another."
+      required: ["copied", "refused", "source_runs", "next_cursor"]
+      properties:
+        copied: {"type": "integer", "format": "int64"}
+        refused:
+          type: "array"
+          items:
+            type: "object"
+            required: ["key", "code", "detail"]
+            properties:
+              key: {"type": "string"}
+              code: {"type": "string"}
+              detail: {"type": "string"}
+          description: "The keys that were not copied, or whose outcome is unknown."
+        source_runs: {"type": "boolean", "description": "The source service can still change its keys, so the copies may be out of date."}
+        next_cursor: {"type": "string", "nullable": true, "description": "Repeat the request with this `cursor` to continue. Null after the last key."}
     LeaseGrant:
       type: "object"
       required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate", "ticket_key", "ticket_time_ms", "addresses_digest", "node_addresses"]
@@ -5909,6 +5931,7 @@ components:
             warden_replaced_file: {"type": "string", "description": "The same for the warden."}
             unkillable_child: {"type": "string", "description": "A child with a process that has survived SIGKILL. It may no longer be assigned to the node."}
         addresses_digest: {"type": "integer", "format": "int64", "description": "The digest of the last `node_addresses` that the agent has received."}
+        erased_index: {"type": "integer", "format": "int64", "description": "The node has no copy of saved files that were purged up to this index."}
     Limits:
       type: "object"
       nullable: true
@@ -6403,7 +6426,7 @@ components:
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
       type: "object"
-      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "keys", "data"]
+      required: ["name", "action", "restarts", "reloads", "changes", "moves", "reason", "warnings", "privileged_field", "service", "count", "previous_count", "keys", "data", "kept_ms"]
       properties:
         name: {"type": "string"}
         action: {"type": "string", "enum": ["create", "update", "delete", "none"]}
@@ -6419,6 +6442,7 @@ components:
         previous_count: {"type": "integer", "format": "int64", "nullable": true, "description": "For a service: the replicas that exist now."}
         keys: {"type": "integer", "format": "int64", "nullable": true, "description": "For an on-demand service: the keys, awake or asleep, that the step removes, updates or brings back."}
         data: {"type": "string", "enum": ["kept", "restored", "discarded", null], "nullable": true, "description": "What becomes of keys, stored states and saved files: `kept` for the name although their children are removed, `restored` from an earlier removal, or `discarded` on request. Null if none of these applies."}
+        kept_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "With `kept`: the data is deleted after this time, because the spec has `on_demand.expire_ms`. Null: it stays until it is purged."}
         diff: {"$ref": "#/components/schemas/SpecDiff"}
     Problem:
       type: "object"
@@ -6533,6 +6557,12 @@ components:
         signal: {"type": "string", "nullable": true, "description": "A signal that is then sent to the main process."}
         config_version: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Any text; changing it reloads the child. Requires `commands` or `signal`."}
         settle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "nullable": true, "description": "How long the program may take to begin its reload. Readiness is checked after this time, or after `RELOADING=1`. The default is 2 seconds, or 10 seconds with `ready: notify`."}
+    RemovedKey:
+      type: "object"
+      required: ["expires_at", "advice"]
+      properties:
+        expires_at: {"type": "string", "format": "date-time"}
+        advice: {"type": "string", "description": "The command that brings it back."}
     ReplicaCount:
       type: "object"
       description: "How many children of a workload have one release and one state."
@@ -7110,6 +7140,7 @@ components:
         result: {"$ref": "#/components/schemas/Rollout"}
         plan: {"$ref": "#/components/schemas/PlanSteps"}
         place: {"$ref": "#/components/schemas/RoutePlace"}
+        kept: {"$ref": "#/components/schemas/RemovedKey"}
     StoredApiAccess:
       type: "object"
       nullable: true
@@ -7764,7 +7795,7 @@ components:
         pace: {"$ref": "#/components/schemas/Pace"}
         by: {"type": "string", "maxLength": 1024, "description": "Who makes the request, for the rollout's `by`."}
         discard_state: {"type": "boolean", "description": "For `restart`: start the new processes without the state of the old ones (docs/reference/state.md)."}
-        purge: {"type": "boolean", "description": "For `remove`: also erase their specs and secrets. This cannot be undone."}
+        purge: {"type": "boolean", "description": "For `remove`: also erase their specs, secrets, states and saved files. This cannot be undone."}
         signal: {"type": "string", "description": "For `signal`: a signal name, such as SIGHUP."}
     WorkloadsResponse:
       type: "object"

@@ -20,6 +20,7 @@ http_libhttp_a_SOURCES = \
 	http/api/cluster_leases.c http/api/cluster_leases.h \
 	http/api/dashboard.c \
 	http/api/data.c \
+	http/api/erasure.c http/api/erasure.h \
 	http/api/events.c \
 	http/api/exec.c \
 	http/api/exec_relay.c http/api/exec_relay.h \
@@ -69,6 +70,7 @@ http_libhttp_a_SOURCES = \
 	http/api/objects/blob_push.c \
 	http/api/objects/files_download.c \
 	http/api/objects/files_replace.c \
+	http/api/objects/keys_copy.c http/api/objects/keys_copy.h \
 	http/api/objects/object_probe.c http/api/objects/object_probe.h \
 	http/api/objects/object_transfer.c http/api/objects/object_transfer.h \
 	http/auth/audit.c http/auth/audit.h \

@@ -163,6 +163,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/views/application_views.c raft_fsm/views/application_views.h \
 	raft_fsm/views/placement_warnings.c raft_fsm/views/placement_warnings.h \
 	raft_fsm/views/release_views.c raft_fsm/views/release_views.h \
+	raft_fsm/views/removed_workloads.c \
+	raft_fsm/views/removed_workloads.h \
 	raft_fsm/views/selection.c raft_fsm/views/selection.h \
 	raft_fsm/views/step_records.c raft_fsm/views/step_records.h
 RAFT_FSM_LIBS = raft_fsm/libraft_fsm.a $(MODEL_LIBS) $(RAFT_LIBS) $(GNUTLS_LIBS)

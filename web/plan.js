@@ -1,6 +1,6 @@
 // plan.js — shows the plans and differences that the server has computed.
 
-import {commandText, element, formatNumber, plural, releaseText} from './format.js';
+import {commandText, element, formatDuration, formatNumber, plural, releaseText} from './format.js';
 
 function valueText(field, value) {
   if (field.endsWith('/command') && Array.isArray(value)) return commandText(value);
@@ -37,7 +37,7 @@ const verbs = {
 };
 
 const data_fates = {
-  kept: 'the data is kept, and returns with the name',
+  kept: 'the data is kept until it is purged, and returns with the name',
   restored: 'the data from before its removal returns',
   discarded: 'stored states are deleted'
 };
@@ -54,7 +54,8 @@ function stepItem(step) {
   const facts = [
     replicasText(step),
     step.keys > 0 && plural(step.keys, 'key'),
-    data_fates[step.data],
+    step.kept_ms ? `they are deleted after ${formatDuration(step.kept_ms)}, unless the name returns`
+                 : data_fates[step.data],
     step.restarts && 'with a restart',
     step.reloads && 'with a reload',
     step.moves && 'on another node',

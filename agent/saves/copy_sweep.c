@@ -1,6 +1,7 @@
 /* copy_sweep.c — reports the copies that are not in use to the servers, follows their verdicts, and
  * evicts saved copies when the disk is short. */
 #include "agent/saves/saves_internal.h"
+#include "agent/session/renewer.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
@@ -13,11 +14,13 @@
 #define BATCH_BYTES (128 * 1024) /* packed; parameters can be large */
 #define EVICTIONS_MAX 256        /* for one measurement of the disk */
 #define BLOCK_BYTES 4096
+#define CONFIRMATION_MS 250
 
 /* A copy in the request in flight. */
 struct swept {
     char *name;
     uint64_t epoch, number; /* a verdict does not apply if these have changed */
+    uint64_t sweep_index;
 };
 
 static void swept_free(void *data)
@@ -94,6 +97,8 @@ static void follow_verdict(struct saves *saves, const struct swept *swept,
     if (is_lost || response->verdict == BROOD__FILES_COPY__VERDICT__KEEP) copy_uncache(copy);
     else copy_cache(copy);
     enum copy_action action = copy_follow_verdict(copy->record, response);
+    if (response->verdict != BROOD__FILES_COPY__VERDICT__ERASE)
+        copy->kept_index = swept->sweep_index;
     if (action == COPY_KEEP && copy->record->copy->set_aside) reveal_aside(saves, copy);
     if (action == COPY_KEEP || (action == COPY_SAVE && !copy->is_fenced)) return;
     if (action == COPY_SAVE) {
@@ -135,6 +140,42 @@ static void on_response(struct call_response *response, void *data)
     send_by(saves, clock_boot_ms());
 }
 
+/* ---------------------------------------------------------------- erasures */
+
+/* The assignments are as recent as the sweep_index, so these files have not been erased. */
+static bool is_wanted(const struct copy *copy)
+{
+    const Brood__Assignment *assignment =
+        manager_assignment(copy->saves->options.manager, copy->name);
+    return assignment != NULL && assignment->want == BROOD__ASSIGNMENT__WANT__UP &&
+           (assignment->files == NULL ||
+            assignment->files->files_id == copy->record->copy->files_id);
+}
+
+static bool may_have_erased_copy(struct saves *saves)
+{
+    EACH_HASH_VALUE (struct copy, copy, saves->copies) {
+        if (copy->record == NULL || copy->record->is_local) continue;
+        if (copy->kept_index >= saves->sweep.erasing_index) continue;
+        if (!is_wanted(copy)) return true;
+        copy->kept_index = saves->sweep.index;
+    }
+    return false;
+}
+
+/* A purge waits for this. One index is confirmed at a time, so that later ones cannot delay it. */
+static void confirm_erasure(void *data)
+{
+    struct saves *saves = data;
+    uint64_t index = saves->sweep.erasing_index;
+    if (!may_have_erased_copy(saves)) {
+        renewer_set_erased_index(session_renewer(saves->options.session), index);
+        saves->sweep.erasing_index = index != saves->sweep.index ? saves->sweep.index : 0;
+    }
+    if (saves->sweep.erasing_index != 0)
+        deadline_set(&saves->sweep.confirmation, clock_boot_ms() + CONFIRMATION_MS);
+}
+
 /* ---------------------------------------------------------------- requests */
 
 static void add_all(struct saves *saves)
@@ -167,7 +208,7 @@ static void fill_batch(struct saves *saves, Brood__Sweep *sweep, GPtrArray *sent
         MESSAGE_APPEND(sweep, copies, message_copy(&described.base));
         struct swept *swept = g_new(struct swept, 1);
         *swept = (struct swept){g_strdup(copy->name), described.epoch,
-                                copy_version_number(described.version)};
+                                copy_version_number(described.version), saves->sweep.index};
         g_ptr_array_add(sent, swept);
     }
 }
@@ -229,11 +270,13 @@ void sweep_open(struct saves *saves)
     saves->sweep.directories = g_ptr_array_new_with_free_func(message_free);
     saves->sweep.all_due_ms = COPY_NOT_DUE;
     deadline_open(&saves->sweep.next, saves->options.loop, send_batch, saves);
+    deadline_open(&saves->sweep.confirmation, saves->options.loop, confirm_erasure, saves);
 }
 
 void sweep_close(struct saves *saves)
 {
     deadline_close(&saves->sweep.next);
+    deadline_close(&saves->sweep.confirmation);
     g_clear_pointer(&saves->sweep.names, g_hash_table_unref);
     g_clear_pointer(&saves->sweep.sent, g_ptr_array_unref);
     g_clear_pointer(&saves->sweep.directories, g_ptr_array_unref);
@@ -279,6 +322,12 @@ void saves_on_registered(struct saves *saves, bool wants_files)
             copy_wake(copy);
         }
     }
+    if (era_id != saves->era_id) { /* a recovery may have lowered the indexes */
+        EACH_HASH_VALUE (struct copy, copy, saves->copies)
+            copy->kept_index = 0;
+        renewer_set_erased_index(session_renewer(saves->options.session), 0);
+        saves->sweep.index = saves->sweep.erasing_index = 0;
+    }
     saves->sweep.is_for_recovery = wants_files;
     if (wants_files) begin_listing(saves);
     saves->era_id = era_id;
@@ -292,6 +341,9 @@ void saves_on_sweep_index(struct saves *saves, uint64_t sweep_index)
     if (sweep_index == saves->sweep.index) return;
     saves->sweep.index = sweep_index;
     sweep_all(saves);
+    if (saves->sweep.erasing_index != 0 && saves->sweep.erasing_index <= sweep_index) return;
+    saves->sweep.erasing_index = sweep_index;
+    deadline_set(&saves->sweep.confirmation, clock_boot_ms() + CONFIRMATION_MS);
 }
 
 /* ---------------------------------------------------------------- eviction */

@@ -55,6 +55,7 @@ struct copy {
     uint64_t check_ms;   /* when the next periodic check is due; 0: not chosen yet */
     unsigned checks;     /* since the last start */
     char *set_aside;     /* what a start has displaced */
+    uint64_t kept_index; /* a sweep_index at which its files had not been erased */
 
     bool is_fenced;   /* the last save was refused for its token */
     bool needs_doubt; /* the servers need a save, or may have lost its version */
@@ -115,6 +116,8 @@ struct saves {
         uint64_t all_due_ms;    /* when to report all again */
         uint64_t all_ms;        /* when that was last begun */
         uint64_t index;         /* the last sweep_index */
+        uint64_t erasing_index; /* the one that is confirmed next; 0: all have been */
+        struct deadline confirmation;
     } sweep;
 };
 

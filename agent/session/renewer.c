@@ -82,8 +82,8 @@ struct renewer {
     Brood__ProcessFindings *findings;  /* NULL: none */
     Brood__MachineResources resources; /* all zero once they have been sent */
     atomic_bool leaving, reports_pending, records_stale;
-    _Atomic uint64_t assignments_index, fenced_ms; /* 0: none */
-    struct pulse pulse;                            /* of the owner's loop */
+    _Atomic uint64_t assignments_index, erased_index, fenced_ms; /* 0: none */
+    struct pulse pulse;                                          /* of the owner's loop */
 };
 
 /* ---------------------------------------------------------------- to the owner */
@@ -323,6 +323,7 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     g_mutex_unlock(&renewer->mutex);
     if (resources.base.descriptor != NULL) request.resources = &resources;
     MESSAGE_SET(&request, assignments_index, renewer->assignments_index);
+    if (renewer->erased_index != 0) MESSAGE_SET(&request, erased_index, renewer->erased_index);
     MESSAGE_SET(&request, clock_ms, clock_wall_ms());
     uint64_t fenced_ms = renewer->fenced_ms;
     if (fenced_ms != 0) MESSAGE_SET(&request, since_fence_ms, clock_boot_ms() - fenced_ms);
@@ -474,6 +475,11 @@ void renewer_leave(struct renewer *renewer)
 {
     renewer->leaving = true;
     renewer_stop(renewer);
+}
+
+void renewer_set_erased_index(struct renewer *renewer, uint64_t index)
+{
+    renewer->erased_index = index;
 }
 
 void renewer_set_assignments_index(struct renewer *renewer, uint64_t index)

@@ -57,6 +57,8 @@ void renewer_leave(struct renewer *renewer);
 /* The index of the last assignments of this session, or 0. Renewals cite it, so that the leader
  * notices if assignments do not arrive. */
 void renewer_set_assignments_index(struct renewer *renewer, uint64_t index);
+/* See LeaseRequest.erased_index. */
+void renewer_set_erased_index(struct renewer *renewer, uint64_t index);
 /* A child has just been fenced. Renewals say how long ago, for the leader's warning. */
 void renewer_record_fence(struct renewer *renewer);
 /* Whether the agent has statuses that no leader has acknowledged. Renewals say so, and the leader

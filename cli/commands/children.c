@@ -38,6 +38,9 @@ static const struct cli_option action_options[] = {
     {0},
 };
 
+#define PURGE_LEAVES                                                                               \
+    "note: backups keep what they have, and the servers' logs keep stored states until they are "  \
+    "compacted"
 #define ABORT_HELP "Proceed even if this aborts an unfinished release, restart or reload"
 
 /* What differs between start, stop, restart, move, rm and reload. */
@@ -154,7 +157,7 @@ static void show_result(struct api *api, struct pending *pending, const struct a
 static int await_action(struct api *api, struct pending *pending, const struct action *action,
                         int64_t deadline_ms)
 {
-    struct wait wait = {.goal = action->goal,
+    struct wait wait = {.goal = options.purge ? GOAL_ERASED : action->goal,
                         .name = pending->resource.name,
                         .since = pending->response.index,
                         .deadline_ms = deadline_ms};
@@ -309,6 +312,7 @@ static bool send_to_workloads(struct api *api, const char *verb, cJSON *body,
 /* A dry run prints each step of the plan, and a removal only what becomes of the data. */
 static void show_removal(const Brood__JsonValue *plan)
 {
+    bool erases = false;
     if (plan == NULL) return;
     g_autoptr(cJSON) items = cJSON_ParseWithLength((const char *)plan->text.data, plan->text.len);
     JSON_EACH (item, items) {
@@ -318,7 +322,9 @@ static void show_removal(const Brood__JsonValue *plan)
         g_autofree char *text = options.dry_run ? plan_steps_text(&step, 1) : plan_data_text(step);
         if (options.dry_run) fputs(text, stdout);
         else if (text != NULL) printf("%s: %s\n", text_or(step->name, ""), text);
+        erases |= g_strcmp0(step->data, "discarded") == 0;
     }
+    if (erases) puts(PURGE_LEAVES);
 }
 
 /* One write covers them all, so the servers finish it whatever becomes of this process. */
@@ -577,7 +583,9 @@ const struct command remove_command = {
         "Stops children, or all replicas of a service, then removes them. If a manifest\n"
         "has deployed NAME, 'brood rollback NAME' restores it, by default for a day.\n"
         "Workloads of an application that are removed together are restored together.\n"
-        "Stored states, keys and saved files are kept as long, and return with the name.\n"
+        "Stored states, keys and saved files are kept until they are purged, and return\n"
+        "with the name. 'brood status' lists them. --purge erases them, also later, and\n"
+        "waits until the servers, the bucket and the nodes have done so.\n"
         "SERVICE/KEY deletes a key and its stored state, which cannot be undone.\n\n"
         "application/NAME means all workloads of that application. With -f, removes the\n"
         "workloads that the manifests list. Restart strategies are kept.",

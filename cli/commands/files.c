@@ -76,7 +76,7 @@ static int run_list(const struct invocation *call)
     if (exit_code != EXIT_DONE) return exit_code;
     g_auto(api_response) response = {0};
     message_autofree Brood__Child *child =
-        api_fetch(call->api, "/v1/children/{}", name, &brood__child__descriptor, &response);
+        api_fetch(call->api, "/v1/children/{}?removed", name, &brood__child__descriptor, &response);
     if (child == NULL) return api_fail(&response);
     const Brood__SavedFiles *files = child->files;
     if (files == NULL)
@@ -297,11 +297,74 @@ const struct command files_restore_command = {
     .run = run_restore,
 };
 
+/* A thousand keys usually have the same cause. */
+#define REFUSALS_SHOWN 20
+
+struct copy_totals {
+    uint64_t copied, refused;
+    bool source_runs;
+    int exit_code;
+};
+
+static void count_batch(struct copy_totals *totals, const Brood__KeysCopied *batch)
+{
+    totals->copied += batch->copied;
+    totals->source_runs |= batch->source_runs;
+    EACH_REPEATED (const Brood__KeysCopied__Refusal, refusal, batch, refused) {
+        totals->exit_code =
+            exit_code_worse(totals->exit_code, exit_code_of_problem(refusal->code, 0));
+        if (totals->refused++ >= REFUSALS_SHOWN) continue;
+        g_autofree char *line = g_strconcat(refusal->key, ": ", refusal->detail, NULL);
+        g_autofree char *safe = text_for_terminal(line);
+        fprintf(stderr, "%s\n", safe);
+    }
+}
+
+static int copy_keys(struct api *api, const char *name, const struct source *source)
+{
+    g_autofree char *first = replacement_path(name, source), *cursor = NULL;
+    if (first == NULL) return EXIT_USAGE;
+    struct copy_totals totals = {0};
+    do {
+        g_autofree char *path = cursor != NULL ? api_path("&cursor=", cursor, "") : g_strdup("");
+        g_autofree char *whole = g_strconcat(first, path, NULL);
+        g_auto(api_response) response = {0};
+        send_replacement(api, whole, NULL, &response);
+        message_autofree Brood__KeysCopied *batch =
+            api_decode(&response, &brood__keys_copied__descriptor);
+        if (batch == NULL && cursor != NULL)
+            fprintf(
+                stderr,
+                "the copy has stopped after the key '%s'; repeat the command to copy the rest\n",
+                cursor);
+        if (batch == NULL) return api_fail(&response);
+        count_batch(&totals, batch);
+        if (global_options.output == OUTPUT_JSON) show_json(response.json);
+        g_free(cursor);
+        cursor = g_strdup(batch->next_cursor);
+        if (cursor != NULL && output_is_for_people() && isatty(STDERR_FILENO))
+            fprintf(stderr, "%" PRIu64 " keys copied so far\n", totals.copied);
+    } while (cursor != NULL);
+    if (output_is_for_people())
+        printf("%s: %" PRIu64 " %s copied from %s\n", name, totals.copied,
+               totals.copied == 1 ? "key" : "keys", source->child);
+    if (totals.source_runs)
+        fprintf(stderr, "warning: '%s' is not stopped, so its keys may have changed since\n",
+                source->child);
+    if (totals.refused == 0) return EXIT_DONE;
+    return command_fail(totals.exit_code, "%" PRIu64 " %s not copied", totals.refused,
+                        totals.refused == 1 ? "key was" : "keys were");
+}
+
 static int run_copy(const struct invocation *call)
 {
     struct source source = {.child = call->arguments[0], .version = options.version};
+    resource_autoclear struct resource target = {.name = call->arguments[1]};
     int exit_code = resource_strip_kind(call->api, &source.child);
+    if (exit_code == EXIT_DONE) exit_code = resource_resolve(call->api, &target);
     if (exit_code != EXIT_DONE) return exit_code;
+    if (target.service != NULL && target.service->on_demand)
+        return copy_keys(call->api, target.name, &source);
     return replace(call->api, call->arguments[1], &source);
 }
 
@@ -311,9 +374,12 @@ const struct command files_copy_command = {
     .usage = "SOURCE NAME [OPTION...]",
     .description =
         "Makes the files of SOURCE the newest version of NAME. A key that does not exist\n"
-        "is created asleep. Within one service, it also gets the parameters of SOURCE.\n"
+        "is created asleep. It also gets the parameters of SOURCE that its service has.\n"
         "The stored state is not copied.\n\n"
-        "  brood child files cp wiki/alice wiki/alice-draft\n\n" REPLACE_HELP,
+        "  brood child files cp wiki/alice wiki/alice-draft\n\n"
+        "With two on-demand services, copies all keys, and wakes none. SOURCE may have\n"
+        "been removed, so this is how a service is renamed:\n\n"
+        "  brood child files cp wiki handbook\n\n" REPLACE_HELP,
     .arguments = {2, 2},
     .options = {version_options, target_options, write_options},
     .run = run_copy,

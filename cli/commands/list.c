@@ -346,11 +346,15 @@ static int print_rest(struct api *api, struct pass *pass)
 
 /* Returns the name of the on-demand service that `text` means, for g_free; or NULL. An error is
  * left to the request for the list. */
-static char *find_on_demand(struct api *api, const char *text)
+static char *find_on_demand(struct api *api, const char *text, bool *is_removed)
 {
     g_auto(api_response) response = {0};
     message_autofree Brood__Selection *meaning =
         api_fetch(api, "/v1/resolve?about={}", text, &brood__selection__descriptor, &response);
+    if (response.status == 404 && name_is_valid(text)) {
+        *is_removed = api_read(api, "/v1/services/{}/workers?removed&limit=1", text, &response);
+        return *is_removed ? g_strdup(text) : NULL;
+    }
     if (meaning == NULL || meaning->kind != BROOD__SELECTION__KIND__SERVICE) return NULL;
     message_autofree Brood__Service *service =
         api_fetch(api, "/v1/services/{}", meaning->name, &brood__service__descriptor, &response);
@@ -369,12 +373,19 @@ static int run_ps(const struct invocation *call)
 {
     options.about = call->arguments[0];
     g_autofree char *name = NULL;
+    bool is_removed = false;
     if (options.about != NULL && options.service == NULL)
-        name = find_on_demand(call->api, options.about);
+        name = find_on_demand(call->api, options.about, &is_removed);
     if (name != NULL) {
         options.service = name; /* unlike `about`, this filter includes the sleepers */
         options.about = NULL;
+        if (is_removed) fprintf(stderr, "note: '%s' was removed, and its keys are kept\n", name);
         if (lists_only_keys()) return workers_list(call->api, name);
+        if (is_removed)
+            return command_fail(EXIT_NOT_FOUND,
+                                "'%s' was removed; its keys can be listed only as a table or by "
+                                "name, without filters",
+                                name);
     }
     g_autofree char *path =
         list_path(global_options.output == OUTPUT_JSON || global_options.output == OUTPUT_WIDE);

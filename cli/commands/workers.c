@@ -62,7 +62,8 @@ int workers_list(struct api *api, const char *service)
     g_auto(api_response) page = {0};
     const char *cursor = NULL;
     do {
-        const struct api_filter filters[] = {{"limit", "1000"}, {"cursor", cursor}, {0}};
+        const struct api_filter filters[] = {
+            {"removed", "true"}, {"limit", "1000"}, {"cursor", cursor}, {0}};
         g_autofree char *query = api_list_path(path, filters);
         api_get(api, query, &page);
         g_autoptr(GPtrArray) workers = page_decode(&page, &brood__worker__descriptor);

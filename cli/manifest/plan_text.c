@@ -1,5 +1,6 @@
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
+#include "lib/model/human.h"
 #include "lib/model/json/json_tree.h"
 #include <string.h>
 
@@ -25,13 +26,19 @@ char *plan_data_text(const Brood__PlanStep *step)
 {
     static const struct {
         const char *data, *text;
-    } fates[] = {{"kept", "the data is kept, and returns with the name"},
+    } fates[] = {{"kept", "the data is kept until it is purged, and returns with the name"},
                  {"restored", "the data from before its removal returns"},
                  {"discarded", "stored states are deleted"}};
     if (g_strcmp0(step->data, "discarded") == 0 && g_strcmp0(step->action, "delete") == 0)
         return step->keys > 0 ? g_strdup_printf("%u %s erased, with all states and saved files",
                                                 step->keys, step->keys == 1 ? "key is" : "keys are")
                               : g_strdup("all states and saved files are erased");
+    if (step->has_kept_ms) {
+        g_autofree char *time = human_format_duration(step->kept_ms);
+        return g_strdup_printf(
+            "%u %s deleted after %s because of on_demand.expire, unless the name returns",
+            step->keys, step->keys == 1 ? "key is" : "keys are", time);
+    }
     GString *text = g_string_new(step->keys > 0 && step->data == NULL ? "affects " : NULL);
     if (step->keys > 0)
         g_string_append_printf(text, "%u %s", step->keys, step->keys == 1 ? "key" : "keys");

@@ -89,6 +89,8 @@ ROW(OUTDATED_SECRET, WARNING, CHILD, "A child runs with an outdated or discarded
 ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
     "to spread it, move a replica with 'brood child move'")
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")
+ROW(DATA_KEPT, INFO, NAME, "A removed workload has left data",
+    "apply it again to get the data back, or erase the data with 'brood rm --purge {}'")
 ROW(PROMOTION_AWAITED, INFO, ROLLOUT, "A rollout awaits promotion", "brood rollout ls")
 ROW(ROLLOUT_WAITING, INFO, ROLLOUT, "An operator has paused a rollout", "brood rollout ls")
 
@@ -215,7 +217,7 @@ ROW(NODES_AT_RISK, WARNING, CLUSTER, "An outage of the servers would stop childr
 ROW(MAINTENANCE, WARNING, CLUSTER, "Maintenance is on",
     "to end it, run 'brood cluster maintenance off'")
 ROW(FILES_UNCLAIMED, WARNING, NAME, "The recovery has found files that no child has taken",
-    "apply the current manifest of {}; to delete the files, remove it afterwards")
+    "apply the current manifest of {}; to delete the files, run 'brood rm --purge {}'")
 ROW(RECOVERY_DELAYED, WARNING, CLUSTER, "The recovery is waiting for long leases to expire",
     "wait; neither witnesses nor confirm-dead shorten this time")
 ROW(LONG_LEASE, WARNING, NODE, "A failover is waiting for an earlier lease to expire",

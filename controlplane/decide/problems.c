@@ -3,6 +3,7 @@
 #include "controlplane/decide/convergence.h"
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/message.h"
+#include "lib/base/utc.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/store/child_files.h"
@@ -18,6 +19,7 @@
 #include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/views/application_views.h"
+#include "raft_fsm/views/removed_workloads.h"
 #include "raft_fsm/views/selection.h"
 
 #define SLEEPERS_MAX 100
@@ -26,7 +28,7 @@
 
 #define CHILDREN_IN_DETAIL 5 /* children listed in a node's problem */
 
-enum phase { CHILDREN, IMPAIRED_CHILDREN, NODES, SUPERVISORS, SERVICES, OTHERS, DONE };
+enum phase { CHILDREN, IMPAIRED_CHILDREN, NODES, SUPERVISORS, SERVICES, REMOVED, OTHERS, DONE };
 
 struct problem_search {
     const Brood__Token *token;
@@ -214,6 +216,36 @@ static void evaluate_saves_of_removed(struct problem_search *search)
                       "it was removed, and its files on '%s' are not saved: %s; 'brood rm --purge' "
                       "gives them up",
                       key->node, key->rare->save_error);
+}
+
+static bool evaluate_removed(const char *name, struct problem_search *search)
+{
+    const struct state *state = search->state;
+    g_autoptr(GArray) all = state_removed_workloads(state, search->token, name);
+    EACH_ELEMENT (const struct removed_workload, removed, all) {
+        if (!selection_is(search->selection, SELECTS(SERVICE), name) &&
+            !selection_is(search->selection, SELECTS(APPLICATION), removed->application))
+            continue;
+        char date[UTC_SIZE];
+        utc_format(state_date_of(state, removed->removed_ms), date);
+        g_autoptr(GString) text = g_string_new(NULL);
+        g_string_printf(text, "removed from the application '%s' at %.19sZ; ", removed->application,
+                        date);
+        if (removed->keys == 0) g_string_append(text, "its data is kept until ");
+        else
+            g_string_append_printf(text, "%zu %s kept until ", removed->keys,
+                                   removed->keys == 1 ? "key is" : "keys are");
+        utc_format(state_date_of(state, removed->expires_ms), date);
+        if (removed->expires_ms == 0) g_string_append(text, "it is purged");
+        else g_string_append_printf(text, "%.19sZ, because of on_demand.expire", date);
+        Brood__ClusterProblem *problem =
+            problem_raise(search->list, PROBLEM_DATA_KEPT, name, "%s", text->str);
+        /* The usual advice would erase the wrong workload. */
+        if (state_workload(state, name) != NULL)
+            problem_advise(problem, "another workload has the name now; the data can be brought "
+                                    "back or purged once that has been removed");
+    }
+    return may_continue(search, name, 1);
 }
 
 static void evaluate_files_of_sleeper(struct problem_search *search,
@@ -512,6 +544,10 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
         case SERVICES:
             EACH_WORKLOAD (workload, walk_workloads(state, after))
                 if (!evaluate_workload(workload, search)) break;
+            break;
+        case REMOVED:
+            for (const char *name = after; (name = state_next_removed_name(state, name)) != NULL;)
+                if (!evaluate_removed(name, search)) break;
             break;
         default:
             evaluate_strays(search);

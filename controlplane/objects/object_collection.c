@@ -7,6 +7,7 @@
 #include "lib/base/error.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
+#include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 
@@ -17,12 +18,14 @@
 #define DOOMED_MAX 100000                  /* in each place; the next pass finds the others */
 #define PASS_DOOMED_MAX 10000              /* a pass pauses while so many are waiting */
 #define STEP_MS 1000                       /* of deleting */
+#define RELIST_MS 2000                     /* after a pass or a deletion has missed purged files */
 #define ORPHANS_MS 60000                   /* between two passes that failed uploads cause */
 #define BUNDLE_MS (MERGE_DELAY_MS + 60000) /* by then, merges have released most of its objects */
 
 struct doomed {
     struct object_name name;
     uint64_t due_ms;
+    bool is_erased; /* it has some of the files of a child or key that no longer exists */
 };
 
 /* A bundle that may have objects which are not needed. */
@@ -32,6 +35,7 @@ struct bundle {
     uint64_t delete_ms; /* not 0: nothing needs it any more, and it is doomed until then */
     bool is_committed;  /* an object of it has been committed, so none will be committed later */
     bool is_due;        /* it is in `due_bundles` */
+    bool has_erased;    /* as in struct doomed */
 };
 
 struct place {
@@ -41,6 +45,9 @@ struct place {
     GQueue pinned;       /* struct doomed that were due, and wait for the end of a pin */
     bool is_in_pass;
     char *cursor;
+    size_t erased_count;   /* in `doomed` and `pinned` */
+    uint64_t erased_index; /* see object_store_erased_index */
+    uint64_t relist_ms;    /* not 0: erased files may have been missed, so a pass begins then */
 };
 
 struct object_collection {
@@ -51,6 +58,7 @@ struct object_collection {
     uint64_t since_index;             /* likewise */
     uint64_t orphans_ms;              /* failed uploads cause no pass before then */
     uint64_t sweep_index, bundles_ms; /* when all bundles were last made due */
+    uint64_t purge_index;             /* the last one that has been followed */
     bool has_undecided;  /* a pass has found such objects since since_index was last raised */
     bool should_advance; /* since_index, because a pass has begun */
     bool has_failed;     /* to delete from the bucket, in this step */
@@ -88,6 +96,7 @@ static void place_clear(struct place *place)
     g_queue_clear_full(&place->pinned, g_free);
     g_clear_pointer(&place->cursor, g_free);
     place->is_in_pass = false;
+    place->erased_count = place->erased_index = place->relist_ms = 0;
 }
 
 void object_collection_free(struct object_collection *collection)
@@ -125,16 +134,61 @@ static enum object_fate fate_of(const struct object_collection *collection,
 
 /* ------------------------------------------------------------------ finding */
 
-/* Returns when it is due. */
-static uint64_t doom(struct object_collection *collection, enum object_place place,
-                     const struct object_name *name)
+static bool is_erased(const struct object_collection *collection, const struct object_name *name)
 {
-    GQueue *queue = &collection->places[place].doomed;
+    if (object_is_bundle(name) || name->files_id == BLOB_FILES_ID) return false;
+    struct shared_state *shared = collection->store->plane->state;
+    struct files_owner owner;
+    bool exists = state_find_files(shared_state_read(shared), name->child, name->files_id, &owner);
+    shared_state_done(shared);
+    return !exists;
+}
+
+/* Call when something may stay in the place that should have gone. A purge cannot wait for the next
+ * regular pass. */
+static void record_miss(struct object_collection *collection, enum object_place which)
+{
+    struct place *place = &collection->places[which];
+    if (place->erased_index < collection->purge_index && place->relist_ms == 0)
+        place->relist_ms = clock_boot_ms() + RELIST_MS;
+}
+
+static void record_undecided(struct object_collection *collection, enum object_place place,
+                             const struct object_name *name)
+{
+    collection->has_undecided = true;
+    if (name->id >> OBJECT_INDEX_SHIFT >= collection->purge_index || !is_erased(collection, name))
+        return;
+    collection->should_advance |= collection->places[place].erased_index < collection->purge_index;
+    record_miss(collection, place);
+}
+
+static void queue_doomed(struct object_collection *collection, enum object_place which,
+                         const struct doomed *doomed)
+{
+    struct place *place = &collection->places[which];
+    if (place->doomed.length >= DOOMED_MAX) {
+        if (doomed->is_erased) record_miss(collection, which);
+        return;
+    }
+    place->erased_count += doomed->is_erased;
+    if (doomed->due_ms == 0) g_queue_push_head(&place->doomed, g_memdup2(doomed, sizeof *doomed));
+    else g_queue_push_tail(&place->doomed, g_memdup2(doomed, sizeof *doomed));
+}
+
+static uint64_t usual_due_ms(const struct object_collection *collection)
+{
     uint64_t delay_ms = collection->view->bucket != NULL ? BUCKET_DELAY_MS : DELAY_MS;
-    const struct doomed doomed = {*name, clock_boot_ms() +
-                                             MIN(delay_ms, collection->store->options.pass_ms)};
-    if (queue->length < DOOMED_MAX) g_queue_push_tail(queue, g_memdup2(&doomed, sizeof doomed));
-    return doomed.due_ms;
+    return clock_boot_ms() + MIN(delay_ms, collection->store->options.pass_ms);
+}
+
+/* Nothing replaces erased files, so they need no delay. */
+static void doom(struct object_collection *collection, enum object_place place,
+                 const struct object_name *name)
+{
+    struct doomed doomed = {*name, .is_erased = is_erased(collection, name)};
+    if (!doomed.is_erased) doomed.due_ms = usual_due_ms(collection);
+    queue_doomed(collection, place, &doomed);
 }
 
 static void make_due(struct place *place, struct bundle *bundle)
@@ -156,13 +210,13 @@ static void suspect_bundle(struct place *place, uint64_t id, bool is_committed)
 }
 
 /* An object of erased files may have been released long before, so any bundle may have one. */
-static void follow_erasures(struct object_collection *collection)
+static void follow_erasures(struct object_collection *collection, bool is_purge)
 {
     struct shared_state *shared = collection->store->plane->state;
     uint64_t now_ms = clock_boot_ms(), sweep_index = state_sweep_index(shared_state_read(shared));
     shared_state_done(shared);
-    bool has_erased = sweep_index != collection->sweep_index;
-    if (now_ms < collection->bundles_ms + (has_erased ? DELAY_MS : ORPHANS_MS)) return;
+    bool has_erased = is_purge || sweep_index != collection->sweep_index;
+    if (!is_purge && now_ms < collection->bundles_ms + (has_erased ? DELAY_MS : ORPHANS_MS)) return;
     collection->sweep_index = sweep_index;
     collection->bundles_ms = now_ms;
     EACH_IN (struct place, place, collection->places, OBJECT_PLACES)
@@ -170,10 +224,39 @@ static void follow_erasures(struct object_collection *collection)
             if (has_erased || now_ms >= bundle->unpack_ms) make_due(place, bundle);
 }
 
+static void mark_erased(struct object_collection *collection, struct place *place, GQueue *queue)
+{
+    for (GList *at = queue->head, *next; at != NULL; at = next) {
+        struct doomed *doomed = at->data;
+        next = at->next;
+        if (doomed->is_erased || !is_erased(collection, &doomed->name)) continue;
+        doomed->is_erased = true;
+        doomed->due_ms = 0;
+        place->erased_count += 1;
+        g_queue_unlink(queue, at);
+        g_queue_push_head_link(queue, at);
+    }
+}
+
+/* Earlier objects of the purged files may still be waiting. Without `is_listed`, only a pass finds
+ * the others, and one that is in progress may be beyond them. */
+static void follow_purge(struct object_collection *collection, bool is_listed)
+{
+    EACH_IN (struct place, place, collection->places, OBJECT_PLACES) {
+        mark_erased(collection, place, &place->doomed);
+        mark_erased(collection, place, &place->pinned);
+        if (!is_listed) g_clear_pointer(&place->cursor, g_free);
+    }
+}
+
 /* A pass that fails is given up until the next one. */
 static void continue_pass(struct object_collection *collection, enum object_place which)
 {
     struct place *place = &collection->places[which];
+    if (!place->is_in_pass && place->relist_ms != 0 && clock_boot_ms() >= place->relist_ms) {
+        place->is_in_pass = true;
+        place->relist_ms = 0;
+    }
     if (!place->is_in_pass || place->doomed.length >= PASS_DOOMED_MAX) return;
     g_autoptr(GArray) names = object_batch_new();
     g_autoptr(GError) error = NULL;
@@ -182,6 +265,7 @@ static void continue_pass(struct object_collection *collection, enum object_plac
     if (error != NULL) {
         if (!collection->store->closed) g_warning("cannot collect objects: %s", error->message);
         g_clear_pointer(&place->cursor, g_free);
+        record_miss(collection, which);
     }
     place->is_in_pass = place->cursor != NULL;
     EACH_ELEMENT (const struct object_name, name, names) {
@@ -191,7 +275,7 @@ static void continue_pass(struct object_collection *collection, enum object_plac
         }
         enum object_fate fate = fate_of(collection, name, which, false);
         if (fate == FATE_DELETE || fate == FATE_PINNED) doom(collection, which, name);
-        collection->has_undecided |= fate == FATE_UNDECIDED;
+        if (fate == FATE_UNDECIDED) record_undecided(collection, which, name);
     }
 }
 
@@ -255,6 +339,7 @@ static GArray *take_due(struct object_collection *collection, enum object_place 
             suspect_bundle(&collection->places[place], doomed->name.id, true);
         if (fate == FATE_PINNED && pinned->length < DOOMED_MAX)
             g_queue_push_tail(pinned, g_steal_pointer(&doomed));
+        else collection->places[place].erased_count -= doomed->is_erased;
     }
     return names;
 }
@@ -274,7 +359,9 @@ static void delete_due(struct object_collection *collection, enum object_place p
         EACH_ELEMENT (const struct object_name, name, names)
             object_disk_delete(store->disk, name);
     }
-    if (collection->has_failed) store->suspects_bucket = true;
+    if (!collection->has_failed) return;
+    store->suspects_bucket = true;
+    record_miss(collection, place);
 }
 
 /* ------------------------------------------------------------------ bundles */
@@ -327,20 +414,12 @@ static bool unpack(const struct object_collection *collection, enum object_place
     return is_stored;
 }
 
-static bool is_erased(const struct object_collection *collection, const struct object_name *name)
-{
-    struct shared_state *shared = collection->store->plane->state;
-    struct files_owner owner;
-    bool exists = state_find_files(shared_state_read(shared), name->child, name->files_id, &owner);
-    shared_state_done(shared);
-    return !exists;
-}
-
-/* Stores the `needed` objects singly, and deletes the bundle. Returns whether it can be forgotten.
- */
+/* Stores the `needed` objects singly, and deletes the bundle. `has_others`: not all of its objects
+ * are of erased files. Returns whether it can be forgotten. */
 static bool dissolve_bundle(struct object_collection *collection, enum object_place place,
-                            struct bundle *bundle, const GArray *needed, bool has_erased)
+                            struct bundle *bundle, const GArray *needed, bool has_others)
 {
+    bool has_erased = bundle->has_erased;
     const struct object_name own = object_bundle_name(bundle->id);
     g_autoptr(GError) error = NULL;
     /* A move copies the objects of the disks' bundles singly, and those must not be overwritten. */
@@ -352,8 +431,13 @@ static bool dissolve_bundle(struct object_collection *collection, enum object_pl
             !unpack(collection, place, name, has_erased))
             return false;
     object_disk_delete(collection->store->disk, &own); /* reading it may have put it there */
-    if (place == PLACE_BUCKET) bundle->delete_ms = doom(collection, place, &own);
-    return place == PLACE_DISK;
+    if (place == PLACE_DISK) return true;
+    /* The other children's objects, and what has replaced them, must be flushed first. */
+    const struct doomed doomed = {own, has_others ? usual_due_ms(collection) : 0, has_erased};
+    queue_doomed(collection, place, &doomed);
+    bundle->delete_ms = MAX(doomed.due_ms, 1);
+    bundle->has_erased = false; /* the queue counts it now */
+    return false;
 }
 
 /* Likewise. */
@@ -363,36 +447,43 @@ static bool examine_bundle(struct object_collection *collection, enum object_pla
     if (bundle->delete_ms != 0) return clock_boot_ms() >= bundle->delete_ms;
     const struct object_name own = object_bundle_name(bundle->id);
     enum object_fate own_fate = fate_of(collection, &own, place, true);
+    if (own_fate == FATE_PINNED) record_miss(collection, place);
     if (own_fate != FATE_DELETE) return own_fate == FATE_KEEP;
     g_autoptr(GError) error = NULL;
     g_autoptr(GArray) names = object_batch_new(), needed = object_batch_new();
     g_autoptr(object_file_scope) file = open_bundle(collection, place, bundle->id, &error);
     if (file == NULL || !object_bundle_list(file, names, &error)) {
-        if (!error_is(error, ERROR_DAMAGED)) return error_is(error, ERROR_NOT_FOUND);
+        if (error_is(error, ERROR_NOT_FOUND)) return true;
+        if (!error_is(error, ERROR_DAMAGED)) {
+            record_miss(collection, place);
+            return false;
+        }
         /* One that must stay is examined again by the next pass. */
         bool is_decided = fate_of(collection, &own, place, bundle->is_committed) == FATE_DELETE;
         collection->has_undecided |= !is_decided;
         if (!is_decided) return true;
         list_referenced(collection, bundle->id, needed);
-        dissolve_bundle(collection, place, bundle, needed, false);
+        dissolve_bundle(collection, place, bundle, needed, true);
         return true;
     }
     /* On the disk of a leader that uses a bucket, it only saves downloads. */
     bool is_cached = place == PLACE_DISK && !collection->view->uses_disks;
-    bool is_old = clock_boot_ms() >= bundle->unpack_ms, has_erased = false;
-    EACH_ELEMENT (const struct object_name, name, names)
+    bool is_old = clock_boot_ms() >= bundle->unpack_ms, has_others = false;
+    EACH_ELEMENT (const struct object_name, name, names) {
         if (!bundle->is_committed)
             bundle->is_committed = store_is_referenced(collection->store, name);
+        if (is_erased(collection, name)) bundle->has_erased = true;
+        else has_others = true;
+    }
     EACH_ELEMENT (const struct object_name, name, names) {
         enum object_fate fate = fate_of(collection, name, place, bundle->is_committed);
-        collection->has_undecided |= fate == FATE_UNDECIDED;
+        if (fate == FATE_UNDECIDED) record_undecided(collection, place, name);
         if (fate == FATE_UNDECIDED || fate == FATE_PINNED) return fate == FATE_UNDECIDED;
         if (fate == FATE_KEEP || (is_cached && store_is_referenced(collection->store, name)))
             g_array_append_val(needed, *name);
-        else has_erased |= is_erased(collection, name);
     }
-    if (needed->len > 0 && !is_old && !has_erased) return false;
-    return dissolve_bundle(collection, place, bundle, needed, has_erased);
+    if (needed->len > 0 && !is_old && !bundle->has_erased) return false;
+    return dissolve_bundle(collection, place, bundle, needed, has_others);
 }
 
 static void examine_bundles(struct object_collection *collection, enum object_place which)
@@ -404,16 +495,27 @@ static void examine_bundles(struct object_collection *collection, enum object_pl
         bundle->is_due = false;
         if (examine_bundle(collection, which, bundle))
             g_hash_table_remove(place->bundles, &bundle->id);
+        else if (bundle->has_erased) record_miss(collection, which);
     }
 }
 
+static void confirm_erasure(struct object_collection *collection, struct place *place)
+{
+    if (!place->is_in_pass && place->relist_ms == 0 && place->erased_count == 0 &&
+        place->due_bundles.length == 0)
+        place->erased_index = collection->purge_index;
+}
+
 void object_collection_step(struct object_collection *collection, const struct store_view *view,
-                            const GArray *released)
+                            const GArray *released, uint64_t purge_index)
 {
     bool tends_bucket = view->bucket != NULL && view->status.leads;
     collection->view = view;
     follow_orphans(collection);
-    follow_erasures(collection);
+    bool is_purge = purge_index != collection->purge_index;
+    collection->purge_index = purge_index;
+    if (is_purge) follow_purge(collection, released != NULL);
+    follow_erasures(collection, is_purge);
     if (!tends_bucket) place_clear(&collection->places[PLACE_BUCKET]);
     /* The previous leader has taken with it what it was about to delete. */
     if (tends_bucket && !collection->tended_bucket)
@@ -424,7 +526,8 @@ void object_collection_step(struct object_collection *collection, const struct s
         collection->places[PLACE_DISK].is_in_pass = true;
     }
     collection->used_disks = view->uses_disks;
-    EACH_ELEMENT (const struct object_name, name, released) {
+    for (guint i = 0; released != NULL && i < released->len; i++) {
+        const struct object_name *name = &g_array_index(released, struct object_name, i);
         if (view->uses_disks || (name->id & OBJECT_BUNDLED) != 0)
             doom(collection, PLACE_DISK, name);
         if (tends_bucket) doom(collection, PLACE_BUCKET, name);
@@ -436,5 +539,9 @@ void object_collection_step(struct object_collection *collection, const struct s
         continue_pass(collection, place);
         delete_due(collection, place);
         examine_bundles(collection, place);
+        if (place == PLACE_DISK || tends_bucket)
+            confirm_erasure(collection, &collection->places[place]);
     }
+    collection->store->disk_erased_index = collection->places[PLACE_DISK].erased_index;
+    collection->store->bucket_erased_index = collection->places[PLACE_BUCKET].erased_index;
 }

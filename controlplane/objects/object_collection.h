@@ -1,9 +1,9 @@
 /* object_collection.h — deletes the objects that no version refers to: each server from its disk,
  * and the leader from the bucket. Released objects go after a few seconds, and a slow pass over the
- * store finds all others. A bundle goes when its last object does. If that takes long, or
- * one of them belongs to files that were erased, the others are first stored under their own names.
- * raft_fsm/store/object_settings.h explains why that is safe. The upkeep's
- * thread only; the functions block, except for the first. */
+ * store finds all others. Those of erased files go at once. A bundle goes when its last object
+ * does. If that takes long, or one of them belongs to files that were erased, the others are first
+ * stored under their own names. raft_fsm/store/object_settings.h explains why that is safe. The
+ * upkeep's thread only; the functions block, except for the first. */
 #ifndef BROOD_OBJECTS_OBJECT_COLLECTION_H
 #define BROOD_OBJECTS_OBJECT_COLLECTION_H
 
@@ -30,8 +30,9 @@ void object_collection_free(struct object_collection *collection);
 /* Starts a pass over each place, unless one is in progress. */
 void object_collection_begin_pass(struct object_collection *collection);
 /* Does a bounded amount of work. `released` has objects (struct object_name) that commands have
- * released since the last call. */
+ * released since the last call, or is NULL if they are not known. `purge_index` is that of the
+ * state which they were taken from. */
 void object_collection_step(struct object_collection *collection, const struct store_view *view,
-                            const GArray *released);
+                            const GArray *released, uint64_t purge_index);
 
 #endif

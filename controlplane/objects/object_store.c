@@ -209,6 +209,11 @@ bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *s
 
 /* ------------------------------------------------------------------ condition */
 
+uint64_t object_store_erased_index(struct object_store *store, bool of_bucket)
+{
+    return of_bucket ? store->bucket_erased_index : store->disk_erased_index;
+}
+
 bool object_store_is_complete(struct object_store *store, uint64_t index)
 {
     return store->complete_index >= MAX(index, 1);

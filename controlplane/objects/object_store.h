@@ -114,6 +114,10 @@ bool object_store_test_bucket(struct object_store *store, const Brood__Bucket *b
  * that are lost. Never while objects are being moved from the disks to a bucket. */
 bool object_store_is_complete(struct object_store *store, uint64_t index);
 
+/* The index up to which the objects of purged files are gone from this server's disk, or from the
+ * bucket. Only the leader knows the latter, and it is 0 elsewhere. */
+uint64_t object_store_erased_index(struct object_store *store, bool of_bucket);
+
 struct problem_list;
 /* Adds a failing bucket, and the objects that this server lacks or has found to be lost. */
 void object_store_find_problems(struct object_store *store, const struct state *state,

@@ -30,6 +30,7 @@ struct object_store {
     _Atomic uint64_t lacking_ms;   /* since when this server's disk lacks objects; or 0 */
     _Atomic uint64_t unread_index; /* as in the settings, which get it with the next since_index */
     _Atomic uint64_t complete_index; /* see object_store_is_complete; 0: none */
+    _Atomic uint64_t disk_erased_index, bucket_erased_index; /* see object_store_erased_index */
 
     GMutex mutex; /* protects the members below; never held across I/O */
     uint64_t last_id;

@@ -12,6 +12,7 @@
 #include "lib/base/lock_scope.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/background.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
@@ -105,8 +106,9 @@ static void run_round(struct object_upkeep *upkeep, const struct store_view *vie
     struct object_store *store = upkeep->store;
     g_autoptr(GArray) added = object_batch_new();
     g_autoptr(GArray) released = object_batch_new();
-    bool is_whole = object_references_follow(shared_state_read(store->plane->state), &upkeep->index,
-                                             added, released);
+    const struct state *state = shared_state_read(store->plane->state);
+    bool is_whole = object_references_follow(state, &upkeep->index, added, released);
+    uint64_t purge_index = state_purge_index(state);
     shared_state_done(store->plane->state);
     if (!is_whole || clock_boot_ms() - upkeep->pass_ms >= store->options.pass_ms) {
         upkeep->pass_ms = clock_boot_ms();
@@ -123,7 +125,7 @@ static void run_round(struct object_upkeep *upkeep, const struct store_view *vie
     bool is_disk_complete = view->uses_disks ? is_complete && !is_leaving_disks : true;
     store->complete_index = is_disk_complete ? view->index : 0;
     object_migration_step(&upkeep->migration, store, view, is_complete);
-    object_collection_step(upkeep->collection, view, released);
+    object_collection_step(upkeep->collection, view, is_whole ? released : NULL, purge_index);
     blob_expiry_step(&upkeep->blob_expiry, store, view);
     old_versions_step(&upkeep->old_versions, store, view);
 }

@@ -104,6 +104,7 @@ void agent_facts_record(struct agent_facts *facts, const char *node,
     copy_text(fact->renewal_error, sizeof fact->renewal_error, request->renewal_error);
     fact->authority_version = shown->authority_version;
     fact->session = request->session;
+    fact->erased_index = request->erased_index;
     fact->processes = copy_findings(request->findings);
 }
 

@@ -20,7 +20,8 @@ struct agent_fact {
     char refusal[TLS_ERROR_SIZE];       /* the last one since its last lease request, or "" */
     unsigned failed_probes;             /* in a row */
     uint64_t probe_due_ms;
-    uint64_t session; /* in which it has reported `processes` */
+    uint64_t erased_index; /* as in LeaseRequest */
+    uint64_t session;      /* in which it has reported `processes` */
     struct process_facts processes;
     char proxy_failure[TLS_ERROR_SIZE];
     uint64_t proxy_failure_ms; /* when that was last reported, by clock_boot_ms; 0: never */

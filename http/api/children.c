@@ -16,6 +16,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/views/removed_workloads.h"
 
 #include <string.h>
 
@@ -32,8 +33,14 @@ void children_respond_not_found(struct request *request, const char *name)
 
 static void respond_current(struct request *request)
 {
+    const char *name = request->arguments[0];
+    bool may_be_removed = false;
+    if (!request_flag(request, "removed", &may_be_removed)) return;
     const struct state *state = request_read_lock(request);
-    g_autoptr(child_scope) child = state_child_or_sleeper(state, request->arguments[0]);
+    g_autoptr(child_scope) child =
+        may_be_removed
+            ? state_child_or_removed(state, request->caller.rules, BROOD__RULE__RIGHT__READ, name)
+            : state_child_or_sleeper(state, name);
     struct child_view view = child_view_acquire_whole(state, child);
     request_read_unlock(request);
     if (view.child == NULL) children_respond_not_found(request, request->arguments[0]);

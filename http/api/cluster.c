@@ -1,5 +1,6 @@
 /* cluster.c — the cluster: its leader and settings; adding and removing servers. */
 #include "config.h"
+#include "controlplane/objects/object_store.h"
 #include "http/api/authority.h"
 #include "http/api/cluster_leases.h"
 #include "http/api/files_store.h"
@@ -96,6 +97,7 @@ void cluster_get(struct request *request)
     MESSAGE_SET(cluster, format, settings.format);
     MESSAGE_SET(cluster, known_format, state_known_format(state));
     MESSAGE_SET(cluster, flush_ms, thread->status.flush_ms);
+    MESSAGE_SET(cluster, erased_index, object_store_erased_index(thread->server->objects, false));
     describe_server_settings(cluster, &settings);
     cluster->files_store = files_store_describe(state);
     describe_servers(cluster, thread, state);

@@ -1,10 +1,12 @@
 /* keys.c — lists and looks up the keys of an on-demand service, without waking their workers. */
 #include "raft_fsm/store/keys.h"
 #include "http/api/handlers.h"
+#include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/handling/list.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/workloads.h"
+#include "raft_fsm/views/removed_workloads.h"
 
 /* The scope is checked again, because the service may have been created since auth_enter checked
  * it. */
@@ -52,9 +54,8 @@ void keys_get(struct request *request)
 #define BATCH_KEYS 200
 
 /* Adds the keys that follow `list->after`, and advances it. Returns whether to continue. */
-static bool add_batch(struct list *list, const struct state *state, const char *service)
+static bool add_batch(struct list *list, const struct state *state, const GPtrArray *workers)
 {
-    g_autoptr(GPtrArray) workers = state_service_page(state, service, list->after, BATCH_KEYS);
     EACH_POINTER (const struct child_record, worker, workers) {
         list_advance(list, worker->name);
         if (worker->removing || child_key(worker) == NULL) continue;
@@ -67,12 +68,20 @@ static bool add_batch(struct list *list, const struct state *state, const char *
 static bool list_next(struct request *request)
 {
     struct fault fault;
-    bool more = false;
+    struct list *list = request->data;
+    const char *service = request->arguments[0];
+    bool may_be_removed = false;
+    if (!request_flag(request, "removed", &may_be_removed)) return false;
     const struct state *state = request_read_lock_again(request);
-    bool is_valid = check_service(request, state, &fault);
-    if (is_valid) more = add_batch(request->data, state, request->arguments[0]);
+    g_autoptr(GPtrArray) workers = NULL;
+    if (check_service(request, state, &fault))
+        workers = state_service_page(state, service, list->after, BATCH_KEYS);
+    else if (may_be_removed)
+        workers = state_removed_page(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
+                                     service, list->after, BATCH_KEYS);
+    bool more = workers != NULL && add_batch(list, state, workers);
     request_read_unlock(request);
-    if (!is_valid) response_fault(request, &fault);
+    if (workers == NULL) response_fault(request, &fault);
     return more;
 }
 

@@ -130,6 +130,7 @@ void services_delete(struct request *request)
     if (!request_check_empty(request)) return;
     fields.has_purge = fields.purge = purge;
     fields.has_force = fields.force = force;
+    if (purge) request->goal = GOAL_ERASED;
     submit(request, KIND(REMOVE), &fields.base, wait_for_removal);
 }
 

@@ -11,6 +11,7 @@
 #include "lib/model/stored_state.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/views/removed_workloads.h"
 
 #define TIMEOUT_DEFAULT_MS 30000
 
@@ -23,10 +24,16 @@ static bool names_key(const struct request *request)
 static struct child_record *find_owner(const struct request *request, const struct state *state,
                                        struct fault *fault)
 {
-    if (names_key(request)) return keys_find(request, state, fault);
-    g_autoptr(child_scope) child = state_child_or_sleeper(state, request->arguments[0]);
+    g_autofree char *name = names_key(request)
+                                ? key_name(request->arguments[0], request->arguments[1])
+                                : g_strdup(request->arguments[0]);
+    if (names_key(request) && state_workload(state, request->arguments[0]) != NULL)
+        return keys_find(request, state, fault);
+    g_autoptr(child_scope) child =
+        state_child_or_removed(state, request->caller.rules, BROOD__RULE__RIGHT__OPERATE, name);
     if (child == NULL) {
-        state_no_child(state, request->arguments[0], "", fault);
+        if (names_key(request)) return keys_find(request, state, fault);
+        state_no_child(state, name, "", fault);
         return NULL;
     }
     if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__OPERATE, child, fault))

@@ -1,6 +1,7 @@
 #include "http/api/waiting.h"
 
 #include "controlplane/decide/verdict/verdict.h"
+#include "http/api/erasure.h"
 #include "http/api/handlers.h"
 #include "http/api/objects/object_probe.h"
 #include "http/api/rollout_view.h"
@@ -35,8 +36,9 @@ struct wait {
     struct object_probe probe; /* of the server that joins */
     Brood__Verdict *verdict;   /* the latest */
     uint64_t timeout_ms, started_ms, deadline_ms, limit_ms;
-    uint64_t after_epoch;        /* also respond once the run has a later epoch */
-    bool is_query;               /* the response is the verdict itself, even if it is pending */
+    uint64_t after_epoch; /* also respond once the run has a later epoch */
+    bool is_query;        /* the response is the verdict itself, even if it is pending */
+    bool erases;          /* GOAL_ERASED, of which `expected` has the part that the state shows */
     struct wait_renewal renewal; /* all NULL unless it waits for a worker */
     unsigned status;
     char *body; /* the JSON of a successful response; NULL: the object that was waited for */
@@ -64,6 +66,8 @@ static bool parse(struct request *request, struct wait *wait)
                           .after_epoch = UINT64_MAX,
                           .status = MHD_HTTP_OK};
     if (given.goal == GOAL_SERVER_JOINED) wait->expected.server = request->server_id;
+    wait->erases = given.goal == GOAL_ERASED;
+    if (wait->erases) wait->expected.goal = GOAL_REMOVED;
     return true;
 }
 
@@ -271,6 +275,7 @@ static void check(struct request *request, enum wake_reason reason)
     const Brood__Verdict *verdict = wait->verdict =
         verdict_evaluate(state, expected, &wait->seen, now_ms,
                          shared_state_steady_ms(request->thread->plane->state));
+    if (wait->erases) erasure_evaluate(request->thread, state, expected->since, wait->verdict);
     if (was_bounded || verdict->bounded)
         wait->deadline_ms = MIN(now_ms + wait->timeout_ms, wait->limit_ms);
     /* A request that does not wait still needs the probe's first result. */
@@ -291,7 +296,7 @@ static void check(struct request *request, enum wake_reason reason)
         respond(request, state, wait);
         return;
     }
-    bool is_one_child = expected->rollout == 0 && expected->name != NULL &&
+    bool is_one_child = !wait->erases && expected->rollout == 0 && expected->name != NULL &&
                         expected->goal < GOAL_DRAINED && state_index(state) >= expected->since &&
                         state_child(state, expected->name) != NULL;
     request_read_unlock(request);
@@ -304,7 +309,8 @@ static void check(struct request *request, enum wake_reason reason)
         .kind = is_one_child ? WAITER_NAME : WAITER_TIME, .name = expected->name, .state = -1};
     waiter->after = request->response.shown_index;
     /* The time at which a delayed verdict became final has passed. */
-    waiter->deadline_ms = MIN(wait->deadline_ms, is_delayed ? UINT64_MAX : wait->seen.due_ms);
+    waiter->deadline_ms =
+        MIN(wait->deadline_ms, is_delayed || wait->erases ? UINT64_MAX : wait->seen.due_ms);
     if (!is_one_child || is_delayed)
         waiter->deadline_ms = MIN(waiter->deadline_ms, now_ms + RECHECK_MS);
     if (wait->renewal.renew != NULL) {
@@ -429,7 +435,8 @@ static const struct subject_kind {
 bool outcome_needs_leader(const struct request *request)
 {
     return request_parameter(request, "machine") != NULL ||
-           request_parameter(request, "server") != NULL;
+           request_parameter(request, "server") != NULL ||
+           g_strcmp0(request_parameter(request, "wait"), goal_name(GOAL_ERASED)) == 0;
 }
 
 /* Sets the request's goal, and its first argument. False after responding with a problem. */

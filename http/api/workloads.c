@@ -40,7 +40,8 @@ static void respond(struct request *request, struct apply_result *result)
     response.rollout = id;
     response.plan = plan;
     if (wait_begin(request, result, MHD_HTTP_OK, &response.base)) return;
-    bool is_pending = request->goal == GOAL_REMOVED && !request->dry_run;
+    bool is_pending =
+        (request->goal == GOAL_REMOVED || request->goal == GOAL_ERASED) && !request->dry_run;
     response_message(request, is_pending ? MHD_HTTP_ACCEPTED : MHD_HTTP_OK, &response.base);
 }
 
@@ -102,6 +103,7 @@ void workloads_act(struct request *request)
     message_borrow_fields(&command.base, &body->base);
     command.kind = verbs[body->verb].kind;
     request->goal = verbs[body->verb].goal;
+    if (request->goal == GOAL_REMOVED && command.purge) request->goal = GOAL_ERASED;
     bool has_stable_time = request_parameter(request, "stable_ms") != NULL;
     bool waits = has_stable_time || request_parameter(request, "wait") != NULL ||
                  request_parameter(request, "timeout_ms") != NULL;

@@ -19,6 +19,7 @@ static bool is_alternative(const struct request *request, enum goal goal)
         if (own == GOAL_DEPLOYED && goal == GOAL_ROLLED_BACK) return true;
     }
     if (own == GOAL_DEPLOYED) return goal == GOAL_COMPLETED && request->route->scope != SCOPE_CHILD;
+    if (own == GOAL_ERASED) return goal == GOAL_REMOVED;
     return is_of_process(own) && is_of_process(goal);
 }
 

@@ -10,6 +10,7 @@ static const struct {
     [GOAL_COMPLETED] = {"completed", UINT64_MAX / 4}, /* a job takes as long as it takes */
     [GOAL_STOPPED] = {"stopped", 30000},
     [GOAL_REMOVED] = {"removed", 30000},
+    [GOAL_ERASED] = {"erased", 120000},     /* a shared bundle stays in a bucket for 45 s */
     [GOAL_RELOADED] = {"reloaded", 120000}, /* longer than a hook's timeout */
     [GOAL_DEPLOYED] = {"deployed", 300000}, /* a pause has no deadline, and CI must not hang */
     [GOAL_ROLLED_BACK] = {"rolled_back", 300000},

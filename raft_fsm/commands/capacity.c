@@ -2,6 +2,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/tokens.h"
 
 #define WARNING_PERCENT 80
@@ -26,6 +27,8 @@ char *capacity_describe_shortage(const struct state *state)
     check(text, "blobs", (size_t)g_tree_nnodes(state->blobs->records), LIMIT_BLOBS);
     check(text, "active rollouts", rollout_count(state), LIMIT_ACTIVE_ROLLOUTS);
     check(text, "removals that can be undone", state->rollouts->removed_count, LIMIT_KEPT_ROLLOUTS);
+    check(text, "removed workloads with data", (size_t)g_tree_nnodes(state->keys->removed),
+          REMOVED_TABLES_MAX);
     check(text, "bindings of removed children", data_retained_count(state),
           LIMIT_RETAINED_LOCATIONS);
     check(text, "indexes", state->index, LIMIT_INDEX);

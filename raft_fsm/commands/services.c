@@ -8,6 +8,7 @@
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/due_runs.h"
+#include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/removal.h"
@@ -433,14 +434,32 @@ static bool check_dependents(const struct state *state, const Brood__WorkloadReq
     return check_no_dependents(state, interrupted, result->workloads, result);
 }
 
+static void plan_purge_of_removed(const struct state *state, const char *name, GPtrArray *plan)
+{
+    g_autoptr(GPtrArray) tables = key_tables_named(state, name);
+    EACH_POINTER (const struct key_table, table, tables) {
+        if (!removed_table_has_data(table)) continue;
+        Brood__PlanStep *step = plan_step_new(name, "delete");
+        step->data = g_strdup("discarded");
+        if (table->head->kind == TABLE(REMOVED_KEYS))
+            MESSAGE_SET(step, keys, (uint32_t)name_set_count(table->keys));
+        g_ptr_array_add(plan, step);
+    }
+}
+
 static GPtrArray *plan_removal(const struct state *state, const Brood__WorkloadRequest *command,
                                const GPtrArray *names)
 {
     GPtrArray *plan = g_ptr_array_new_with_free_func(message_free);
-    EACH_POINTER (char, name, names)
-        change_preview(state, &(struct change){.name = name}, ROLLOUT_KIND(REMOVE), plan);
-    EACH_POINTER (Brood__PlanStep, step, plan)
-        if (command->purge && step->data != NULL) string_set(&step->data, "discarded");
+    EACH_POINTER (char, name, names) {
+        if (state_workload(state, name) == NULL) plan_purge_of_removed(state, name, plan);
+        else change_preview(state, &(struct change){.name = name}, ROLLOUT_KIND(REMOVE), plan);
+    }
+    EACH_POINTER (Brood__PlanStep, step, plan) {
+        if (!command->purge || step->data == NULL) continue;
+        string_set(&step->data, "discarded");
+        step->has_kept_ms = false;
+    }
     return plan;
 }
 

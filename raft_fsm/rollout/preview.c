@@ -5,7 +5,7 @@
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/store/removed_data.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 
 /* The children are compared, because they may not have the workload's newest spec. */
@@ -39,6 +39,14 @@ static bool removes_data(const struct state *state, const struct workload *workl
     return false;
 }
 
+/* Whether replicas that an earlier count has left out have data. */
+static bool has_idle_data(const struct state *state, const struct workload *workload)
+{
+    const struct key_table *table = removed_table_for(
+        state, workload->name, workload->wanted->spec->application, workload->wanted->count);
+    return table != NULL && removed_table_has_data(table);
+}
+
 void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const char *application,
                         int32_t count)
 {
@@ -52,8 +60,12 @@ void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const 
     } else if (now->wanted->count == COUNT_ON_DEMAND) {
         struct key_totals totals = state_key_totals(state, step->name);
         MESSAGE_SET(step, keys, totals.awake + totals.asleep);
-        if (application == NULL && step->keys > 0) step->data = g_strdup("kept");
-    } else if (removes_data(state, now, count)) {
+        if (application != NULL || step->keys == 0) return;
+        step->data = g_strdup("kept");
+        uint64_t kept_ms = removed_table_kept_ms(state, state_key_table(state, step->name));
+        if (kept_ms != 0) MESSAGE_SET(step, kept_ms, (int64_t)kept_ms);
+    } else if (removes_data(state, now, count) ||
+               (application == NULL && has_idle_data(state, now))) {
         step->data = g_strdup("kept");
     }
 }

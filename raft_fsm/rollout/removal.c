@@ -4,6 +4,7 @@
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -84,6 +85,7 @@ void workload_purge(struct state *state, const char *name)
     g_autoptr(spec_scope) spec = exists ? spec_ref(workload->wanted->spec) : NULL;
     if (exists) workload_delete(state, name, DATA_ERASED);
     removed_data_purge(state, name, exists ? spec->application : NULL);
+    files_record_purge(state);
     rollouts_erase_workload(state, name, spec);
     if (spec != NULL) secrets_drop_spec(state, name, spec);
 }

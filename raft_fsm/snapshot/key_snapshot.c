@@ -1,6 +1,7 @@
 #include "raft_fsm/snapshot/key_snapshot.h"
 #include "lib/base/message.h"
 #include "lib/model/saved_files.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/snapshot/snapshot_fields.h"
 #include "raft_fsm/store/copy_state.h"
@@ -48,6 +49,10 @@ const char *key_table_restore(struct state *state, const Brood__KeyTable *head)
         if (spec == NULL && head->kind != TABLE(FOUND_FILES))
             return "the spec of a removed workload cannot be read";
         struct key_table *removed = key_table_new(head);
+        if (head->kind == TABLE(REMOVED_KEYS)) {
+            message_autofree Brood__ChildSpec *last = spec_unpack(spec);
+            removed->expire_ms = (uint64_t)spec_on_demand(last)->expire_ms;
+        }
         g_tree_replace(state->keys->removed, removed->head, removed);
         return NULL;
     }

@@ -31,6 +31,7 @@
     COPY(to, from, maintenance_until);                                                             \
     COPY(to, from, rebalance);                                                                     \
     COPY(to, from, rebalance_index);                                                               \
+    COPY(to, from, purge_index);                                                                   \
     COPY(to, from, outage_ms);                                                                     \
     COPY(to, from, children_index);                                                                \
     COPY(to, from, cluster_index);                                                                 \

@@ -382,6 +382,11 @@ void files_record_dropped_table(struct state *state, const struct key_table *tab
         files_record_release(state, key->name, key->files, key->copy_epoch);
 }
 
+void files_record_purge(struct state *state)
+{
+    if (state->files_journal->sweep_index == state->index) state->purge_index = state->index;
+}
+
 static void object_change_free(void *data)
 {
     struct object_change *change = data;
@@ -411,4 +416,9 @@ GPtrArray *state_object_changes(const struct state *state, uint64_t index)
 uint64_t state_sweep_index(const struct state *state)
 {
     return state->files_journal->sweep_index;
+}
+
+uint64_t state_purge_index(const struct state *state)
+{
+    return state->purge_index;
 }

@@ -87,6 +87,8 @@ struct object_change {
 GPtrArray *state_object_changes(const struct state *state, uint64_t index);
 /* No files were deleted or lost after this index: see Assignments.sweep_index. */
 uint64_t state_sweep_index(const struct state *state);
+/* The index of the last purge that has deleted files, or 0. Unlike the above, it is replicated. */
+uint64_t state_purge_index(const struct state *state);
 
 /* ---- For raft_fsm/ alone. */
 
@@ -107,6 +109,8 @@ void files_record_release(struct state *state, const char *name, const struct sa
                           uint64_t copy_epoch);
 /* The same for all keys of a table. */
 void files_record_dropped_table(struct state *state, const struct key_table *table);
+/* Call after a purge: the files that this command has released must be erased without delay. */
+void files_record_purge(struct state *state);
 
 /* Edits a copy: its unsaved files have been saved, or are abandoned. */
 void child_forget_unsaved_files(struct child_record *next);

@@ -279,6 +279,8 @@ static bool has_needed_copies(const struct state *state, const char *node)
     if (store == NULL || !store->is_failing) return false;
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables)
         if (g_hash_table_contains(table->copies, node)) return true;
+    EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
+        if (g_hash_table_contains(table->copies, node)) return true;
     EACH_CHILD (child, walk_children(state, NULL))
         if (child->node == NULL && child->files != NULL &&
             g_strcmp0(child_copy_on(child), node) == 0)

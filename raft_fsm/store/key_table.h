@@ -35,12 +35,12 @@ struct key_table {
     GTree *by_home;      /* a name_set for each node and agent id to which keys are bound */
     GHashTable *blobs;   /* see blobs_count_parameters */
     uint64_t state_bytes, receipt_bytes; /* of the keys */
+    uint64_t expire_ms;                  /* from the newest spec, or the last one */
 
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */
     struct worker_places places;
-    uint64_t expire_ms; /* these two are from the newest spec */
-    uint32_t max_running;
+    uint32_t max_running; /* from the newest spec */
 };
 /* Copies `head`. */
 struct key_table *key_table_new(const Brood__KeyTable *head);

@@ -451,9 +451,9 @@ const char *keys_check_invariants(const struct state *state)
             return "a worker does not belong to an on-demand service";
     }
     EACH_TREE_KEY (const Brood__KeyTable, head, state->keys->removed) {
-        bool will_expire = head->has_removed_ms || head->kind == TABLE(FOUND_FILES);
-        if (!will_expire && state_workload(state, head->workload) == NULL)
-            return "the data of a removed workload has no retention time";
+        bool is_dated = head->has_removed_ms || head->kind == TABLE(FOUND_FILES);
+        if (!is_dated && state_workload(state, head->workload) == NULL)
+            return "the data of a removed workload has no time of removal";
     }
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         const char *broken = check_table(state, table);

@@ -257,14 +257,11 @@ void removed_data_follow(struct state *state, const struct workload *old,
 
 void removed_data_end_workload(struct state *state, const struct workload *workload)
 {
-    struct key_table *found = removed_table(state, workload->name, "", TABLE(FOUND_FILES));
-    if (found != NULL) MESSAGE_SET(found->head, removed_ms, state->steady_ms);
     struct key_table *table = state_key_table(state, workload->name);
     if (table != NULL) {
         g_tree_remove(state->keys->crowded, workload->name);
         g_tree_steal(state->keys->tables, workload->name);
         table->head->kind = TABLE(REMOVED_KEYS);
-        table->expire_ms = 0;
         table->max_running = 0;
     } else {
         table = children_table(state, workload);
@@ -284,7 +281,7 @@ bool removed_data_check(const struct state *state, const Brood__ChildSpec *spec,
     if (old != NULL && has_data && strcmp(old->wanted->spec->application, spec->application) != 0)
         return fault_set(fault, FAULT_CONFLICT, field,
                          "cannot move '%s': the application '%s' still has the data of a removed "
-                         "workload of that name; wait until the retention time has passed",
+                         "workload of that name",
                          spec->name, spec->application);
     bool may_store = spec->channel || count == COUNT_ON_DEMAND ||
                      (spec->has_files && spec->files == FILES(SAVED));
@@ -327,18 +324,44 @@ void removed_data_purge(struct state *state, const char *workload, const char *a
             drop_table(state, table);
 }
 
-/* The data of a replica that was scaled away lasts as long as its workload. */
+bool removed_table_is_orphaned(const struct state *state, const struct key_table *table)
+{
+    const Brood__KeyTable *head = table->head;
+    if (head->kind == TABLE(SLEEPERS) || head->kind == TABLE(FOUND_FILES)) return false;
+    const struct workload *workload = state_workload(state, head->workload);
+    if (workload == NULL) return true;
+    const struct revision *wanted = workload->wanted;
+    return table !=
+           removed_table_for(state, workload->name, wanted->spec->application, wanted->count);
+}
+
+/* The record of a child may have only receipts, or have been kept for a hand-off that never came.
+ */
+bool removed_table_has_data(const struct key_table *table)
+{
+    if (table->head->kind != TABLE(REMOVED_CHILDREN)) return name_set_count(table->keys) > 0;
+    struct name_cursor names = name_set_after(table->keys, NULL);
+    for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
+        if (stored_state_has_data(key->stored) || saved_files_has_versions(key->files) ||
+            key_has_unsaved_files(key) || (key->rare != NULL && key->rare->trial != NULL))
+            return true;
+    return false;
+}
+
+uint64_t removed_table_kept_ms(const struct state *state, const struct key_table *table)
+{
+    /* The removal can be rolled back for the retention time, which must bring the keys back. */
+    return table->expire_ms != 0 ? MAX(table->expire_ms, (uint64_t)state->retention_ms) : 0;
+}
+
 static bool is_expired(const struct state *state, const struct key_table *table)
 {
     const Brood__KeyTable *head = table->head;
-    if (!head->has_removed_ms) return false;
-    if (head->removed_ms + (uint64_t)state->retention_ms > state->steady_ms) return false;
-    const struct workload *workload = state_workload(state, head->workload);
-    if (workload == NULL) return state_change(state, head->workload) == NULL;
-    const struct revision *wanted = workload->wanted;
-    return head->kind != TABLE(FOUND_FILES) &&
-           table !=
-               removed_table_for(state, workload->name, wanted->spec->application, wanted->count);
+    if (!head->has_removed_ms || !removed_table_is_orphaned(state, table)) return false;
+    if (state_change(state, head->workload) != NULL) return false; /* it may create the name */
+    uint64_t kept_ms = removed_table_has_data(table) ? removed_table_kept_ms(state, table)
+                                                     : (uint64_t)state->retention_ms;
+    return kept_ms != 0 && head->removed_ms + kept_ms <= state->steady_ms;
 }
 
 void removed_data_expire(struct state *state)

@@ -1,8 +1,9 @@
 /* removed_data.h — the stored states, keys and saved files of removed workloads and replicas
  * (docs/design/workers.md#removed-data). Private to raft_fsm/. Pure.
  *
- * They belong to a workload's name in one application, and return whenever that application creates
- * the name again. Removing or creating a service moves its whole table, and visits no key. */
+ * They belong to a workload's name in one application, return whenever that application creates
+ * the name again, and stay until they are purged. Removing or creating a service moves its whole
+ * table, and visits no key. */
 #ifndef BROOD_RAFT_FSM_STORE_REMOVED_DATA_H
 #define BROOD_RAFT_FSM_STORE_REMOVED_DATA_H
 
@@ -27,6 +28,13 @@ void removed_table_put(struct state *state, const Brood__KeyTable *head, struct 
 void removed_table_remove(struct state *state, struct key_table *table,
                           const struct key_record *record);
 
+/* Whether its workload was removed, and has not got it back. */
+bool removed_table_is_orphaned(const struct state *state, const struct key_table *table);
+/* Whether it has a key, a state or files. */
+bool removed_table_has_data(const struct key_table *table);
+/* How long the keys outlast their service, because its spec lets them expire; 0: until a purge. */
+uint64_t removed_table_kept_ms(const struct state *state, const struct key_table *table);
+
 /* ---- Children. */
 
 /* Call before a child of the workload is removed. A worker's key becomes a sleeper. */
@@ -50,7 +58,7 @@ bool removed_data_inherit(struct state *state, struct child_record *next,
  * keys back, and a workload that moves takes the data of its removed replicas along. */
 void removed_data_follow(struct state *state, const struct workload *old,
                          const struct workload *next);
-/* Call after the workload and its children have been removed. Its retention time begins. */
+/* Call after the workload and its children have been removed. */
 void removed_data_end_workload(struct state *state, const struct workload *workload);
 /* Refuses a spec and a count that would exceed REMOVED_TABLES_MAX, or move a workload into an
  * application that has other data under its name. */
@@ -60,7 +68,8 @@ bool removed_data_check(const struct state *state, const Brood__ChildSpec *spec,
 void workload_discard_idle_states(struct state *state, const struct workload *workload);
 /* Deletes the application's data under a name that no workload has. NULL means all applications. */
 void removed_data_purge(struct state *state, const char *workload, const char *application);
-/* Deletes the data that no workload has had for the retention time. Cost: O(tables). */
+/* Deletes the tables whose removed_table_kept_ms has passed, and after the retention time those
+ * without data. Cost: O(tables). */
 void removed_data_expire(struct state *state);
 
 #endif

@@ -178,6 +178,7 @@ struct state {
     Brood__LeaseParameters *lease_parameters;
     Brood__RebalancePolicy rebalance;
     uint64_t rebalance_index; /* see state_rebalance_index */
+    uint64_t purge_index;     /* see state_purge_index */
     uint64_t outage_ms;       /* when no node was left, in steady time; 0: never */
     GPtrArray *servers;       /* Brood__ServerRecord *, by id */
     GArray *removed_servers;  /* uint64_t, sorted */

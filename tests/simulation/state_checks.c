@@ -14,8 +14,7 @@ struct kept {
     uint64_t epoch;          /* under which `version` was committed */
     unsigned copied_version; /* in the copy of the last recovery */
     bool is_of_service;
-    bool is_from_copy;   /* nothing has been committed since a recovery */
-    uint64_t removed_ms; /* steady time */
+    bool is_from_copy; /* nothing has been committed since a recovery */
 };
 
 static struct {
@@ -23,7 +22,6 @@ static struct {
     GArray *kept;       /* struct kept */
     GArray *removed;    /* struct kept: what must return with its name */
     GHashTable *trials; /* name → struct trial_start, of its latest assignment */
-    GHashTable *alive;  /* name → steady time at which it was last seen before its removal */
     unsigned era;
     unsigned first_of_era; /* the first version that was made after the last recovery */
 } checks;
@@ -34,7 +32,6 @@ void state_checks_open(void)
     checks.kept = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.removed = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.trials = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    checks.alive = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     checks.era = checks.first_of_era = 0;
     version_add((struct version){.is_committed = true});
 }
@@ -45,7 +42,6 @@ void state_checks_close(void)
     g_array_unref(checks.kept);
     g_array_unref(checks.removed);
     g_hash_table_unref(checks.trials);
-    g_hash_table_unref(checks.alive);
 }
 
 unsigned version_add(struct version version)
@@ -84,9 +80,6 @@ void state_checks_follow_trials(const struct state *state)
 {
     EACH_CHILD (child, walk_children(state, NULL)) {
         if (child->node == NULL) continue;
-        if (!child->removing)
-            g_hash_table_insert(checks.alive, g_strdup(child->name),
-                                GSIZE_TO_POINTER(state_steady_ms(state)));
         const struct trial_start *known = g_hash_table_lookup(checks.trials, child->name);
         if (child->rare->trial == NULL) {
             g_hash_table_remove(checks.trials, child->name);
@@ -253,20 +246,13 @@ static void expect_return(const struct state *state, struct kept kept)
     g_autofree char *service = key_name_service(kept.name);
     if (!kept.is_of_service || checks.era > 0) return;
     if (service != NULL && state_service(state, service) != NULL) return;
-    /* The hand-off of a removed child is committed after its retention time has begun. */
-    const struct child_record *child = state_child(state, kept.name);
-    kept.removed_ms = child != NULL && child->removing
-                          ? GPOINTER_TO_SIZE(g_hash_table_lookup(checks.alive, kept.name))
-                          : state_steady_ms(state);
     g_array_append_val(checks.removed, kept);
 }
 
-/* Returns false once the name has returned, or its state may have expired. The process may have
+/* Returns false once the name has returned, however late. The process may have
  * handed off a later version while it stopped. */
 static bool check_removed(const struct state *state, struct kept *kept)
 {
-    if (kept->removed_ms + (uint64_t)state_settings(state).retention_ms <= state_steady_ms(state))
-        return false;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, kept->name);
     if (child == NULL || child->removing) return true;
     unsigned stored = parse_version(stored_state_text(child->stored));

@@ -7,6 +7,7 @@
 #include "lib/client/call.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/views/removed_workloads.h"
 #include <inttypes.h>
 
 #define SAVE_MS 60000 /* the save continues after that, so a repeated request finds it done */
@@ -72,10 +73,16 @@ static char *describe_unsaved(const struct archive_transfer *transfer,
 static void finish_save(struct request *request)
 {
     struct archive_transfer *transfer = request->data;
+    const char *name = transfer->save.child;
+    const struct state *state = request_read_lock(request);
     g_autoptr(child_scope) child =
-        state_child_or_sleeper(request_read_lock(request), transfer->save.child);
+        state_child_or_removed(state, request->caller.rules, BROOD__RULE__RIGHT__OPERATE, name);
+    const struct child_record *process = state_child(state, name);
+    bool may_save = process != NULL && process->removing && child != process && child->spec->saved;
     request_read_unlock(request);
-    g_autofree char *unsaved = describe_unsaved(transfer, child);
+    g_autofree char *unsaved =
+        may_save ? g_strdup_printf("'%s' is being removed, and has not stopped yet", name)
+                 : describe_unsaved(transfer, child);
     if (unsaved == NULL) transfer->save.then(request);
     else
         response_problem(request, FAULT_CONFLICT, transfer->save.field, "%s; %s", unsaved,
@@ -151,7 +158,8 @@ static struct child_record *find_source(struct request *request, const char *nam
     const struct state *state = request_read_lock(request);
     struct child_record *child = NULL;
     if (access_name(state, request->caller.rules, BROOD__RULE__RIGHT__OPERATE, name, &fault)) {
-        child = state_child_or_sleeper(state, name);
+        child =
+            state_child_or_removed(state, request->caller.rules, BROOD__RULE__RIGHT__OPERATE, name);
         if (child == NULL) state_no_child(state, name, "", &fault);
     }
     request_read_unlock(request);

@@ -10,6 +10,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"
+#include "http/api/objects/keys_copy.h"
 #include "http/api/waiting.h"
 #include "http/auth/auth.h"
 #include "http/core/response.h"
@@ -21,10 +22,12 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/child_files.h"
+#include "raft_fsm/views/removed_workloads.h"
 #include <inttypes.h>
 
 /* What tar may add to each file: headers for a long name, and padding. */
@@ -270,21 +273,28 @@ static void save_and_store(struct request *request)
 
 /* ------------------------------------------------------------------ a stored version */
 
-/* A new key that is copied from a key of the same service runs the same way. */
-static void inherit_parameters(const struct state *state, struct replacement *replacement)
+/* A new key runs the same way as its source, as far as its service has the same parameters. */
+static void inherit_parameters(const struct request *request, const struct state *state)
 {
+    struct replacement *replacement = request->data;
     Brood__ReplaceFiles *command = replacement->command;
-    g_autofree char *service = key_name_service(command->name);
-    g_autoptr(child_scope) source = state_child_or_sleeper(state, replacement->transfer.source);
+    g_autofree char *name = key_name_service(command->name);
+    const struct workload *service = name != NULL ? state_service(state, name) : NULL;
+    g_autoptr(child_scope) source = state_child_or_removed(
+        state, request->caller.rules, BROOD__RULE__RIGHT__OPERATE, replacement->transfer.source);
     g_autoptr(child_scope) target = find_target(state, command->name);
     if (service == NULL || source == NULL || target != NULL) return;
-    if (g_strcmp0(source->spec->service, service) != 0) return;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     const size_t given_count = command->n_parameters;
     EACH_REPEATED (const Brood__StringEntry, entry, source->rare, parameters) {
         bool is_given = false;
         for (size_t i = 0; i < given_count; i++)
             is_given |= g_str_equal(command->parameters[i]->key, entry->key);
-        if (!is_given) MESSAGE_APPEND(command, parameters, message_copy(&entry->base));
+        bool is_declared = false;
+        EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters)
+            is_declared |= g_str_equal(declared->name, entry->key);
+        if (is_declared && !is_given)
+            MESSAGE_APPEND(command, parameters, message_copy(&entry->base));
     }
 }
 
@@ -293,7 +303,7 @@ static void on_selected(struct request *request)
     struct replacement *replacement = request->data;
     struct fault fault;
     MESSAGE_SET(replacement->command, size_bytes, replacement->transfer.version.size_bytes);
-    inherit_parameters(request_read_lock(request), replacement);
+    inherit_parameters(request, request_read_lock(request));
     request_read_unlock(request);
     if (check_command(request, &fault))
         transfer_try(request, archive_transfer_load, save_and_store);
@@ -303,6 +313,10 @@ static void on_selected(struct request *request)
 /* The request has no body. */
 void files_put(struct request *request)
 {
+    if (keys_copy_is_meant(request)) {
+        keys_copy(request);
+        return;
+    }
     const struct replacement *replacement = replacement_begin(request);
     if (replacement == NULL) return;
     const Brood__ReplaceFiles *command = replacement->command;

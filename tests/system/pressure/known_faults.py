@@ -14,7 +14,6 @@ from tests.system.pressure.loads import Load
 from tests.system.pressure.operations import (
     BrowseVersions,
     Launch,
-    Prune,
     Release,
     RemoveKey,
     Rollback,
@@ -164,12 +163,6 @@ def computation_is_ended_as_idle(setting, load):
 def rolled_back_release_leaves_users_damaged(setting, release):
     """A key that was ready counts as having served, so its files are not put back."""
     return setting.kind == SITE and release.defect == "damage"
-
-
-@known_fault({RETENTION}, "has lost", Setting(SITE, retention_s=10), Prune(20))
-def pruned_data_is_deleted_without_notice(setting, prune):
-    """The plan says that the data is kept, but not for how long."""
-    return setting.retention_s and prune.seconds > setting.retention_s
 
 
 @known_fault({RETENTION}, r"user\d+ has lost", Setting(SITE), RemoveKey())

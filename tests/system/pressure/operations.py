@@ -128,13 +128,9 @@ class Prune(typing.NamedTuple):
     def perform(self, cluster):
         service = cluster.service
         prepare(cluster, self.are_asleep)
-        _, output = service.apply([], "--prune", "--allow-empty")
+        service.apply([], "--prune", "--allow-empty")
         time.sleep(self.seconds)
         service.release(version=service.version)
-        has_expired = self.seconds > (cluster.setting.retention_s or self.seconds)
-        if has_expired and SAYS_THAT_DATA_GOES.search(output):
-            for key in cluster.residents:
-                service.forget(key)
 
 
 class RemoveKey(typing.NamedTuple):

@@ -695,12 +695,28 @@ static bool snapshot_has(const char *text)
     return memmem(bytes->data, bytes->len, text, strlen(text)) != NULL;
 }
 
-START_TEST(a_purge_and_the_end_of_the_retention_time_delete_the_state)
+START_TEST(only_a_purge_deletes_the_state_of_a_removed_workload)
 {
-    create_with_state(_i % SHAPES, "\"confidential\"");
+    create_with_state(_i, "\"confidential\"");
     deploy(WEB("'remove'"));
+    DO(at(MUCH_LATER_MS, sweep_command()));
     ck_assert(snapshot_has("confidential"));
-    DO(_i < SHAPES ? WEB("'remove','purge':true") : at(MUCH_LATER_MS, sweep_command()));
+    DO(WEB("'remove','purge':true"));
+    ck_assert(!snapshot_has("confidential"));
+}
+END_TEST
+
+START_TEST(the_keys_of_a_removed_service_expire_if_its_spec_says_so_but_not_before_a_rollback_ends)
+{
+    const uint64_t day_ms = LIMIT_RETENTION_DEFAULT_MS;
+    deploy(web_with(1, _i == 0 ? ON_DEMAND ",'on_demand':{'expire_ms':60000}"
+                               : ON_DEMAND ",'on_demand':{'expire_ms':172800000}"));
+    DO(replace_state("a", "\"confidential\""));
+    deploy(WEB("'remove'"));
+    uint64_t deadline_ms = state_steady_ms(state) + (_i == 0 ? day_ms : 2 * day_ms);
+    DO(at(deadline_ms - 1, sweep_command()));
+    ck_assert(snapshot_has("confidential"));
+    DO(at(deadline_ms, sweep_command()));
     ck_assert(!snapshot_has("confidential"));
 }
 END_TEST
@@ -971,8 +987,11 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests, a_rollback_discards_the_returning_state_only_on_request, 0, SHAPES);
     tcase_add_loop_test(tests, a_plan_counts_the_keys_and_says_what_becomes_of_the_data, 0, SHAPES);
     tcase_add_test(tests, a_rollback_to_a_shorter_expiry_begins_a_new_period);
-    tcase_add_loop_test(tests, a_purge_and_the_end_of_the_retention_time_delete_the_state, 0,
-                        2 * SHAPES);
+    tcase_add_loop_test(tests, only_a_purge_deletes_the_state_of_a_removed_workload, 0, SHAPES);
+    tcase_add_loop_test(
+        tests,
+        the_keys_of_a_removed_service_expire_if_its_spec_says_so_but_not_before_a_rollback_ends, 0,
+        2);
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
                         seed_count(10));
     tcase_add_loop_test(tests, parameters_last_as_long_as_their_key, 0, 2);

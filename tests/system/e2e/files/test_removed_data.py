@@ -1,0 +1,161 @@
+"""A removal keeps the data, which can be read, copied, brought back and purged."""
+
+import json
+
+import pytest
+
+from tests.lib.cluster import Cluster, child_path, file_name
+from tests.lib.harness import wait_until
+from tests.lib.managed import ManagedCluster
+from tests.lib.s3 import Rclone
+from tests.system.e2e.cli.test_commands import CONFLICT, DONE, check
+from tests.system.e2e.deploy.test_pipeline import says
+from tests.system.e2e.files.test_versions import (
+    NOT_FOUND,
+    WIKI,
+    archive,
+    deploy,
+    download,
+    objects_of,
+    page_of,
+    put,
+    wait_found,
+)
+from tests.system.e2e.security.test_authorization import USER, holder
+
+pytestmark = [pytest.mark.needs("zstd"), pytest.mark.timeout(180)]
+
+
+def keys(cluster, service):
+    found = cluster.api("GET", f"/v1/services/{service}/workers?limit=1000")["items"]
+    return {each["key"]: each for each in found}
+
+
+def set_state(cluster, name, value):
+    cluster.api("PUT", f"{child_path(name)}/state", value)
+
+
+def state_of(cluster, name):
+    return json.loads(check(cluster, DONE, "child", "state", "show", name))
+
+
+def copies_of(cluster, name, node="n1"):
+    return list(cluster.agent_directory(node).glob(f"*/{file_name(name)}/page"))
+
+
+def outlast_retention(cluster):
+    """Returns once the servers have removed something that has become unused after this call."""
+    check(cluster, DONE, "cluster", "set", "--retention", "1s")
+    cluster.apply([{"name": "clock", "command": ["sleep", "1000"]}], application="clock")
+    check(cluster, DONE, "rm", "service/clock")
+    wait_until("it has expired", lambda: cluster.get("/v1/supervisors/clock").status == 404)
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_removed_service_is_listed_and_can_be_read_until_it_is_purged(cluster):
+    deploy(cluster, user=USER, channel=True)
+    put(cluster, "wiki/ann", "", archive({"page": b"one"}))
+    set_state(cluster, "wiki/ann", {"visits": 3})
+    says(cluster, DONE, "kept until it is purged", "rm", "wiki")
+    outlast_retention(cluster)
+
+    said = says(cluster, DONE, "brood rm --purge wiki", "status")
+    assert "1 key is kept until it is purged" in said
+    says(cluster, DONE, "wiki/ann", "ps", "wiki")
+    says(cluster, DONE, "upload", "child", "files", "ls", "wiki/ann")
+    assert state_of(cluster, "wiki/ann") == {"visits": 3}
+    assert cluster.get(child_path("wiki/ann")).status == 404
+
+    owner = holder(cluster, "owner", "operate application:docs")
+    reader = holder(cluster, "reader", "read application:docs", "operate application:bank")
+    stranger = holder(cluster, "stranger", "deploy application:bank")
+    assert download(cluster, "wiki/ann", headers=owner) == {"page": b"one"}
+    for path, statuses in {
+        child_path("wiki/ann") + "/files": (200, 404, 404),
+        child_path("wiki/ann") + "/state": (200, 404, 404),
+        "/v1/services/wiki/workers/ann/state": (200, 404, 404),
+        child_path("wiki/ann") + "?removed": (200, 200, 404),
+        "/v1/services/wiki/workers?removed": (200, 200, 404),
+    }.items():
+        found = tuple(cluster.get(path, headers=who).status for who in (owner, reader, stranger))
+        assert found == statuses, path
+    assert "wiki" in cluster.get("/v1/status", headers=reader).text
+    assert "wiki" not in cluster.get("/v1/status", headers=stranger).text
+    cluster.apply([WIKI | {"name": "vault", "user": USER}], application="bank")
+    put(cluster, "vault/ann", "from=wiki/ann", None, 404, headers=stranger)
+    put(cluster, "vault", "from=wiki", None, 404, headers=stranger)
+
+    says(cluster, DONE, "1 key is erased", "rm", "--purge", "wiki")
+    assert not objects_of(cluster, "wiki/ann")
+    assert "wiki" not in check(cluster, DONE, "status")
+    check(cluster, NOT_FOUND, "child", "files", "ls", "wiki/ann")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_removed_child_can_be_read(cluster):
+    cluster.put({"name": "diary", "command": WIKI["command"], "files": "saved"})
+    put(cluster, "diary", "replace", archive({"page": b"one"}))
+    wait_found(cluster, "diary", "one")
+    page_of(cluster, "diary").write_text("last words")
+    says(cluster, DONE, "kept until it is purged", "rm", "diary")
+    says(cluster, DONE, "brood rm --purge diary", "status")
+    says(cluster, DONE, "upload", "child", "files", "ls", "diary")
+    assert download(cluster, "diary") == {"page": b"last words"}
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0)
+def test_the_plan_and_the_status_name_the_deadline_that_a_spec_asks_for(cluster):
+    deploy(cluster, on_demand={"expire": "7d"})
+    put(cluster, "wiki/ann", "", archive({"page": b"one"}))
+    says(cluster, DONE, "1 key is deleted after 7d", "rm", "wiki")
+    assert "because of on_demand.expire" in cluster.problems()["data_kept"]
+
+
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=2)
+@pytest.mark.parametrize("count", [1, 210])
+def test_a_purge_returns_when_every_copy_is_gone_and_names_a_node_that_is_down(cluster, count):
+    deploy(cluster, placement={"require": ["node == n1"]})
+    for number in range(count - 1):
+        put(cluster, f"wiki/k{number}", "", archive({"page": b"other"}))
+    put(cluster, "wiki/ann", "", archive({"page": b"one"}))
+    check(cluster, DONE, "start", "wiki/ann")
+    assert copies_of(cluster, "wiki/ann")
+    cluster.programs["agent-n2"].stop()
+    says(cluster, DONE, "'n2' is not running", "rm", "--purge", "wiki")
+    assert not objects_of(cluster, "wiki/ann") and not objects_of(cluster, "wiki/k7")
+    assert not copies_of(cluster, "wiki/ann")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_purge_does_not_wait_for_the_usual_delay_of_a_bucket(cluster):
+    with Rclone(cluster) as s3:
+        s3.select()
+        deploy(cluster)
+        put(cluster, "wiki/ann", "", archive({"page": b"one"}))
+        assert any("ann" in name for name in s3.objects())
+        check(cluster, DONE, "rm", "--purge", "wiki", "--timeout", "40s")
+        assert not any("ann" in name for name in s3.objects())
+
+
+@pytest.mark.cluster(kind=Cluster, servers=3, agents=1)
+def test_a_service_is_renamed_by_copying_its_keys(cluster):
+    fields = {"on_demand": {"parameters": [{"name": "theme", "pattern": "[a-z]+", "default": "a"}]}}
+    deploy(cluster, **fields)
+    for number in range(120):
+        put(cluster, f"wiki/k{number}", "", archive({"page": b"%d" % number}))
+    put(cluster, "wiki/ann", "parameters=%7B%22theme%22:%22dark%22%7D", archive({"page": b"one"}))
+    check(cluster, DONE, "rm", "wiki")
+    deploy(cluster, name="book", **fields)
+    put(cluster, "book/k7", "", archive({"page": b"a visitor was first"}))
+
+    said = says(cluster, CONFLICT, "120 keys copied", "child", "files", "cp", "wiki", "book")
+    assert "k7: " in said and "1 key was not copied" in said
+    assert download(cluster, "book/k7") == {"page": b"a visitor was first"}
+    says(cluster, DONE, "121 keys copied", "child", "files", "cp", "wiki", "book", "--replace")
+    check(cluster, DONE, "rm", "--purge", "wiki")
+    copied = keys(cluster, "book")
+    assert len(copied) == 121 and all(each["asleep"] for each in copied.values())
+    assert copied["ann"]["parameters"] == {"theme": "dark"}
+    assert download(cluster, "book/k99") == {"page": b"99"}
+    check(cluster, DONE, "start", "book/ann")
+    wait_found(cluster, "book/ann", "one")
