@@ -151,7 +151,7 @@ int command_finish(int exit_code)
 
 /* ---------------------------------------------------------------- input and output */
 
-char *command_since_time(const char *text)
+char *command_read_time(const char *option, const char *text)
 {
     int64_t ms;
     char time[25];
@@ -159,7 +159,7 @@ char *command_since_time(const char *text)
     if (!human_parse_duration(text, &ms)) {
         command_fail(
             EXIT_USAGE,
-            "--since: '%s' is not a duration such as 10m or a time such as 2026-01-31T12:00:00Z",
+            "%s: '%s' is not a duration such as 10m or a time such as 2026-01-31T12:00:00Z", option,
             text);
         return NULL;
     }

@@ -93,10 +93,10 @@ void command_record_problem(const cJSON *problem);
  * first error as a JSON object, so that a pipe to jq is never empty. Returns `exit_code`. */
 int command_finish(int exit_code);
 
-/* Converts the value of --since, a duration or a time, to the API's `since_time`, for g_free. A
+/* Converts the value of `option`, a duration or a time, to a time for the API, for g_free. A
  * duration counts back on the clock of the server that responded last. NULL: an error was printed.
  */
-char *command_since_time(const char *text);
+char *command_read_time(const char *option, const char *text);
 #define SINCE_HELP                                                                                 \
     "Show nothing older than a duration such as 10m, or a time such as 2026-01-31T12:00:00Z"
 

@@ -28,6 +28,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/exec.c \
 	cli/commands/export.c \
 	cli/commands/files.c \
+	cli/commands/restore.c \
 	cli/commands/groups.c \
 	cli/commands/history.c \
 	cli/commands/import.c \

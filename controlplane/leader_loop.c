@@ -9,6 +9,7 @@
 #include "controlplane/decide/rebalance.h"
 #include "controlplane/decide/reconciler.h"
 #include "controlplane/decide/rollout_timers.h"
+#include "controlplane/decide/version_expiry.h"
 #include "controlplane/membership_loop.h"
 #include "controlplane/object_secrets.h"
 #include "controlplane/server_status.h"
@@ -42,6 +43,7 @@ struct leader_loop {
     struct rebalance *rebalance;
     struct rollout_timers *rollouts;
     struct era_watch era;
+    struct version_expiry version_expiry;
     struct lease_planner parameters;
     bool witnesses_changing;        /* at the last tick */
     Brood__PutCluster *new_cluster; /* all but its id */
@@ -56,11 +58,13 @@ struct leader_loop {
     bool rebuild;            /* the work list, before the next round */
     /* Proposals of each kind; the next decision of a kind waits until all are applied. */
     unsigned in_flight, nodes_in_flight, names_in_flight, moves_in_flight, rollouts_in_flight,
-        parameters_in_flight, schedules_in_flight, keys_in_flight, deletions_in_flight;
-    uint64_t evaluated_ms;  /* the last search for bad nodes */
-    uint64_t sole_until_ms; /* until then, a node may know no other server than this one */
-    uint64_t swept_ms;      /* the last sweep of unused records */
-    uint64_t held_until_ms; /* moves, as last published */
+        parameters_in_flight, schedules_in_flight, keys_in_flight, deletions_in_flight,
+        versions_in_flight;
+    bool keys_have_advanced; /* so that more may be due before the next tick */
+    uint64_t evaluated_ms;   /* the last search for bad nodes */
+    uint64_t sole_until_ms;  /* until then, a node may know no other server than this one */
+    uint64_t swept_ms;       /* the last sweep of unused records */
+    uint64_t held_until_ms;  /* moves, as last published */
 };
 
 /* ---- the leader's own proposals */
@@ -95,6 +99,8 @@ static void on_done(struct operation *operation)
         /* If an expiry was refused, so were refreshes: every name gets its full ttl again. */
         if (proposal->counter == &loop->names_in_flight) name_leases_clear(loop->names);
     }
+    if (proposal->counter == &loop->keys_in_flight && operation->result.changed)
+        loop->keys_have_advanced = true;
     if (code == FAULT_NONE) log_new_cluster(loop, proposal->command);
     /* The state machine may have refused a decision as stale. */
     if (loop->leads) reconciler_requeue(loop->reconciler, proposal->command);
@@ -373,6 +379,7 @@ static void become_leader(struct leader_loop *loop)
     name_leases_clear(loop->names);
     rebalance_clear(loop->rebalance);
     rollout_timers_clear(loop->rollouts);
+    version_expiry_clear(&loop->version_expiry);
     if (state_settings(state).cluster_id[0] == '\0') create_cluster(loop);
     else complete_cluster(loop, state);
     record_addresses(loop, state);
@@ -522,11 +529,27 @@ static void advance_schedules(struct leader_loop *loop)
     }
 }
 
+static void advance_keys(struct leader_loop *loop, const struct state *state)
+{
+    if (loop->keys_in_flight > 0) return;
+    loop->keys_have_advanced = false;
+    g_autoptr(GPtrArray) due =
+        key_timers_due(state, shared_state_steady_ms(loop->state), clock_wall_ms());
+    GPtrArray *commands = g_ptr_array_new();
+    EACH_POINTER (const char, service, due) {
+        Brood__Command *command = commands_add(commands, BROOD__COMMAND__KIND_ADVANCE_KEYS);
+        command->advance_keys->service = g_strdup(service);
+    }
+    propose_all(loop, commands, &loop->keys_in_flight);
+}
+
 void leader_loop_turn(struct leader_loop *loop)
 {
     if (!loop->leads) return;
     read_events(loop);
     advance_schedules(loop);
+    if (loop->keys_have_advanced && !loop->refused)
+        advance_keys(loop, shared_state_peek(loop->state));
     if (loop->refused || loop->in_flight > 0) return;
     if (loop->rebuild || reconciler_has_work(loop->reconciler)) run_round(loop);
     bool is_idle = loop->in_flight == 0 && !reconciler_has_work(loop->reconciler);
@@ -611,17 +634,13 @@ static void tick_membership(struct leader_loop *loop, const struct state *state)
     membership_loop_tick(loop->membership, loop->node);
 }
 
-static void tick_keys(struct leader_loop *loop, const struct state *state)
+static void tick_versions(struct leader_loop *loop, const struct state *state)
 {
-    if (loop->keys_in_flight > 0) return;
-    g_autoptr(GPtrArray) due =
-        key_timers_due(state, shared_state_steady_ms(loop->state), clock_wall_ms());
+    if (loop->versions_in_flight > 0) return;
     GPtrArray *commands = g_ptr_array_new();
-    EACH_POINTER (const char, service, due) {
-        Brood__Command *command = commands_add(commands, BROOD__COMMAND__KIND_ADVANCE_KEYS);
-        command->advance_keys->service = g_strdup(service);
-    }
-    propose_all(loop, commands, &loop->keys_in_flight);
+    version_expiry_tick(&loop->version_expiry, state, shared_state_steady_ms(loop->state),
+                        commands);
+    propose_all(loop, commands, &loop->versions_in_flight);
 }
 
 static void tick_deletions(struct leader_loop *loop, const struct state *state)
@@ -666,7 +685,8 @@ static void on_tick(uv_timer_t *timer)
     tick_parameters(loop, state);
     tick_names_and_balance(loop, state);
     tick_rollouts(loop, state);
-    tick_keys(loop, state);
+    advance_keys(loop, state);
+    tick_versions(loop, state);
     tick_deletions(loop, state);
     uint64_t now_ms = shared_state_steady_ms(loop->state);
     if (loop->in_flight == 0 && reconciler_deadline_ms(loop->reconciler) <= now_ms) run_round(loop);
@@ -745,6 +765,7 @@ void leader_loop_free(struct leader_loop *loop)
     name_leases_free(loop->names);
     rebalance_free(loop->rebalance);
     rollout_timers_free(loop->rollouts);
+    version_expiry_clear(&loop->version_expiry);
     message_free(loop->new_cluster);
     g_free(loop);
 }

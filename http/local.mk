@@ -26,6 +26,7 @@ http_libhttp_a_SOURCES = \
 	http/api/exec_relay.c http/api/exec_relay.h \
 	http/api/export.c \
 	http/api/exposed.c \
+	http/api/restores.c \
 	http/api/files_store.c http/api/files_store.h \
 	http/api/forwarded.c \
 	http/api/groups.c \

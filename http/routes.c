@@ -103,6 +103,7 @@ static const struct route rows[] = {
           .goal = GOAL_RUNNING,
           .parameters = {"version", "from", "cursor", "replace", "abandon_data", "parameters", WAIT,
                          "stable_ms"}),
+    ROUTE(POST, CHILD "/restore", DEPLOY, CHILD, restores_post, WAITS_STABLE(RESTORED)),
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
              .parameters = {LOGS, "epoch", "incarnations", "node"}),
     ROUTE(GET, CHILD "/exec", DEPLOY, CHILD, exec_get, .upgrades = true, .cannot_forward = true,

@@ -28,6 +28,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/surge.c raft_fsm/child/surge.h \
 	raft_fsm/child/transitions.c raft_fsm/child/transitions.h \
 	raft_fsm/child/sleep_wait.c raft_fsm/child/sleep_wait.h \
+	raft_fsm/child/history.c raft_fsm/child/history.h \
 	raft_fsm/child/trial_data.c raft_fsm/child/trial_data.h \
 	raft_fsm/child/worker_demand.c raft_fsm/child/worker_demand.h \
 	raft_fsm/child/worker_queue.c raft_fsm/child/worker_queue.h \
@@ -47,6 +48,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/secret_rights.c raft_fsm/commands/secret_rights.h \
 	raft_fsm/commands/era.c \
 	raft_fsm/commands/era_copy.c \
+	raft_fsm/commands/restore.c \
 	raft_fsm/commands/files.c raft_fsm/commands/files.h \
 	raft_fsm/commands/groups.c \
 	raft_fsm/commands/handlers.h \
@@ -102,6 +104,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/availability.c raft_fsm/store/availability.h \
 	raft_fsm/store/blobs.c raft_fsm/store/blobs.h \
 	raft_fsm/store/changes.c raft_fsm/store/changes.h \
+	raft_fsm/store/versions.c raft_fsm/store/versions.h \
 	raft_fsm/store/child_files.c raft_fsm/store/child_files.h \
 	raft_fsm/store/copy_state.c raft_fsm/store/copy_state.h \
 	raft_fsm/store/child_map.c raft_fsm/store/child_map.h \

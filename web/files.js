@@ -12,7 +12,8 @@ const origins = {
   save: 'saved',
   upload: 'uploaded',
   copy: 'copied',
-  restore: 'restored'
+  restore: 'restored',
+  deletion: 'deleted'
 };
 
 function formatSize(bytes) {
@@ -44,18 +45,21 @@ function downloadButton(name, number) {
 }
 
 async function restore(name, {number, saved_at}) {
-  const path = `${childPath(name)}/files?version=${number}`;
+  const path = `${childPath(name)}/restore`;
+  const body = {version: number};
   const confirmed = await confirmAction({
     title: `Restore version ${number} of ${name}?`,
-    text: `Its files return to what they were at ${new Date(saved_at).toLocaleString()}. The ` +
-        'current files are kept as a version, and a running process is restarted.',
+    text: `Its files and stored state return to what they were at ` +
+        `${new Date(saved_at).toLocaleString()}. The current ones are kept as a version, and a ` +
+        'running process is restarted.',
     confirm: 'Restore',
     danger: true,
-    dryRun: () => request('PUT', `${path}&dry_run`)
+    dryRun: () => request('POST', `${path}?dry_run`, {body})
   });
   if (!confirmed) return;
   await perform(
-      () => request('PUT', path, {timeoutMs: transfer_ms}), `Version ${number} was restored.`);
+      () => request('POST', `${path}?wait`, {body, timeoutMs: transfer_ms}),
+      `Version ${number} was restored.`);
 }
 
 function restoreButton(name, version) {
@@ -81,7 +85,7 @@ function content(child) {
   const cells = (version) => [String(version.number),
       timeElement(version.saved_at),
       formatSize(version.size_bytes),
-      (origins[version.origin] ?? version.origin) + (version.retained ? ', retained' : ''),
+      (origins[version.origin] ?? version.origin) + version.checkpoint_of.map((release) => `, before release ${release}`).join(''),
       element('div', {class: 'page-buttons'},
           may('operate', child) ? downloadButton(child.name, version.number) : null,
           may('deploy', child) ? restoreButton(child.name, version) : null),

@@ -4,6 +4,7 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
+#include "lib/model/saved_files.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
 
@@ -95,7 +96,7 @@ static uint64_t next_check_ms(const struct copy *copy)
     /* Children that have started together must not keep saving together. */
     if (copy->checks == 1) interval_ms -= (uint64_t)(g_random_double() * (double)interval_ms / 2);
     return copy_next_check_ms(now_ms, interval_ms, now_ms - copy->started_ms,
-                              copy->record->copy->version != NULL);
+                              files_version_content(copy->record->copy->version) != 0);
 }
 
 /* When to look at a copy whose operation has succeeded. */

@@ -27,7 +27,7 @@ static void load_memory(struct copy_job *job)
 {
     struct copy_memory *memory = &job->memory;
     const Brood__FilesVersion *version = job->record->copy->version;
-    if (memory->index == NULL && version != NULL) {
+    if (memory->index == NULL && files_version_content(version) != 0) {
         g_autofree char *path = copy_job_index_path(job);
         memory->index = file_index_read(path, NULL);
     }
@@ -91,7 +91,8 @@ static void check(struct copy_job *job)
     const Brood__FilesCopy *copy = job->record->copy;
     if (directory < 0) {
         /* The directory is created only when the process starts. */
-        bool was_empty = copy->version == NULL && !copy->unsaved && copy->error == NULL;
+        bool was_empty =
+            files_version_content(copy->version) == 0 && !copy->unsaved && copy->error == NULL;
         if (!was_empty || !error_is(job->error, ERROR_NOT_FOUND)) return;
         g_clear_error(&job->error);
         record_saved(job, NULL);

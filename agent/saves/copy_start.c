@@ -16,6 +16,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/key_files.h"
+#include "lib/model/saved_files.h"
 #include "lib/model/spec/parameters.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -52,7 +53,7 @@ static bool equals_index(const struct copy_job *job, struct file_index *index)
 static bool equals_version(struct copy_job *job, const Brood__FilesVersion *version)
 {
     g_autofree char *index_path = copy_job_index_path(job);
-    if (version == NULL) {
+    if (files_version_content(version) == 0) {
         /* It may contain what is never saved, such as a socket. */
         struct file_index *empty = file_index_new();
         bool is_empty = equals_index(job, empty);
@@ -289,9 +290,7 @@ static bool restore(struct copy_job *job, const struct copy_start *start, GError
     file_index_free(index);
     folder_remove(temporary, NULL);
     if (error_is(failure, ERROR_NO_SPACE)) dispose(job, NULL);
-    g_propagate_prefixed_error(
-        error, g_steal_pointer(&failure),
-        "cannot restore version %" PRIu64 " of its files: ", start->files->version->number);
+    g_propagate_prefixed_error(error, g_steal_pointer(&failure), "cannot restore its files: ");
     return false;
 }
 
@@ -358,7 +357,7 @@ static bool carry_out(struct copy_job *job, const struct copy_start *start, GErr
         if (!drop_record(job, error)) return false;
         break;
     case COPY_REPLACE:
-        if (start->files->version != NULL) return restore(job, start, error);
+        if (files_version_content(start->files->version) != 0) return restore(job, start, error);
         if (!dispose(job, error)) return false;
         break;
     case COPY_USE:

@@ -12,6 +12,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
+#include "lib/model/saved_files.h"
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -371,8 +372,9 @@ bool save_client_download(struct save_client *client, const struct save_request 
 static bool is_well_formed(const Brood__SaveResponse *response)
 {
     const Brood__FilesVersion *version = response->version;
-    if (version != NULL) return version->number != 0 && version->content_id != 0;
-    return response->result != BROOD__SAVE_RESPONSE__RESULT__COMMITTED;
+    if (version != NULL && version->number == 0) return false;
+    return files_version_content(version) != 0 ||
+           response->result != BROOD__SAVE_RESPONSE__RESULT__COMMITTED;
 }
 
 /* Takes ownership of `response`, which may be NULL. */

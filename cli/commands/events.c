@@ -134,7 +134,7 @@ static int run_events(const struct invocation *call)
     /* The response also provides the server's time. */
     if (options.follow || options.since != NULL) api_learn_servers(call->api);
     g_autofree char *since_time = NULL;
-    if (options.since != NULL) since_time = command_since_time(options.since);
+    if (options.since != NULL) since_time = command_read_time("--since", options.since);
     if (options.since != NULL && since_time == NULL) return EXIT_USAGE;
     events.since_time = since_time;
     events.about = call->arguments[0];

@@ -49,23 +49,41 @@ static const struct cli_option target_options[] = {
 
 /* ---------------------------------------------------------------- listing */
 
+/* Why the version matters, for g_free. */
+static char *describe_version(const Brood__Version *version)
+{
+    g_autoptr(GPtrArray) notes = g_ptr_array_new_with_free_func(g_free);
+    for (size_t i = 0; i < version->n_checkpoint_of; i++)
+        g_ptr_array_add(notes,
+                        g_strdup_printf("before release %" PRIu64, version->checkpoint_of[i]));
+    if (version->has_replaced_by)
+        g_ptr_array_add(notes, g_strdup_printf("replaced by %" PRIu64, version->replaced_by));
+    if (version->lost) g_ptr_array_add(notes, g_strdup("LOST"));
+    g_ptr_array_add(notes, NULL);
+    return g_strjoinv(", ", (char **)notes->pdata);
+}
+
 static void add_version_row(struct table *table, const void *item)
 {
-    const Brood__FilesVersion *version = item;
+    const Brood__Version *version = item;
     g_autofree char *size = usage_bytes_text(true, version->size_bytes);
+    g_autofree char *state = usage_bytes_text(version->state_bytes != 0, version->state_bytes);
+    g_autofree char *note = describe_version(version);
     cell_number(table, version->number);
     table_add(table, time_text(version->saved_at).text);
     cell_age(table, version->saved_at);
     table_add(table, size);
+    table_add(table, state);
     table_add(table, ENUM_TEXT(version, origin));
     cell_number(table, version->release);
-    cell_yes_no(table, version->retained);
-    cell_yes_no(table, version->lost);
+    table_add(table, version->has_expires_at ? time_text(version->expires_at).text : NULL);
+    table_add(table, note[0] != '\0' ? note : NULL);
 }
 
 static const struct columns version_columns = {
-    .type = &brood__files_version__descriptor,
-    .headings = {"VERSION", "SAVED", "AGE", "SIZE", "ORIGIN", "RELEASE", "RETAINED", "LOST"},
+    .type = &brood__version__descriptor,
+    .headings = {"VERSION", "SAVED", "AGE", "FILES", "STATE", "ORIGIN", "RELEASE", "EXPIRES",
+                 "NOTE"},
     .add_row = add_version_row,
 };
 
@@ -81,11 +99,13 @@ static int run_list(const struct invocation *call)
     const Brood__SavedFiles *files = child->files;
     if (files == NULL)
         return command_fail(
-            EXIT_CONFLICT, "the files of '%s' are not saved: set 'files: saved' in its spec", name);
+            EXIT_CONFLICT,
+            "'%s' has no stored state, and its files are not saved: set 'files: saved' in its spec",
+            name);
     if (global_options.output == OUTPUT_JSON) {
         show_json(cJSON_GetObjectItem(response.json, "files"));
     } else if (global_options.output == OUTPUT_NAME) {
-        EACH_REPEATED (const Brood__FilesVersion, version, files, versions)
+        EACH_REPEATED (const Brood__Version, version, files, versions)
             printf("%" PRIu64 "\n", version->number);
     } else {
         show_rows(&version_columns, files->versions, files->n_versions);
@@ -96,11 +116,11 @@ static int run_list(const struct invocation *call)
 
 const struct command files_list_command = {
     .name = "child files ls",
-    .summary = "List the versions of a child's or key's saved files",
+    .summary = "List the versions of a child's or key's files and stored state",
     .usage = "NAME [OPTION...]",
-    .description = "Lists the versions, newest first. A retained version is the last one before a\n"
-                   "release or a replacement, and is kept longer. A lost one has been found\n"
-                   "missing or damaged in the store. A sleeping worker is not woken.",
+    .description = "Lists the versions, newest first. The notes say which one a release began\n"
+                   "with, which one a restore has replaced, and which ones the store has lost.\n"
+                   "A sleeping worker is not woken.",
     .arguments = {1, 1},
     .run = run_list,
 };
@@ -174,7 +194,7 @@ const struct command files_get_command = {
 
 /* ---------------------------------------------------------------- replacing */
 
-/* What becomes the newest version: `file`, or else a version of `child` or of the target itself. */
+/* What becomes the newest version: `file`, or else a version of `child`. */
 struct source {
     const struct client_file *file;
     const char *child, *version;
@@ -279,22 +299,6 @@ const struct command files_put_command = {
     .arguments = {2, 2},
     .options = {target_options, write_options},
     .run = run_put,
-};
-
-static int run_restore(const struct invocation *call)
-{
-    return replace(call->api, call->arguments[0], &(struct source){.version = call->arguments[1]});
-}
-
-const struct command files_restore_command = {
-    .name = "child files restore",
-    .summary = "Return a child or key to an earlier version of its files",
-    .usage = "NAME VERSION [OPTION...]",
-    .description = "Makes a copy of an earlier version the newest one.\n\n"
-                   "  brood child files restore wiki/alice 12\n\n" REPLACE_HELP,
-    .arguments = {2, 2},
-    .options = {write_options},
-    .run = run_restore,
 };
 
 /* A thousand keys usually have the same cause. */

@@ -203,7 +203,7 @@ static int find_run_epoch(struct api *api, const char *name)
 static int print_output(struct api *api, const char *name, bool merged, bool can_end)
 {
     g_autofree char *since_time = NULL;
-    if (options.since != NULL) since_time = command_since_time(options.since);
+    if (options.since != NULL) since_time = command_read_time("--since", options.since);
     if (options.since != NULL && since_time == NULL) return EXIT_USAGE;
     int exit_code = EXIT_DONE;
     if (options.run != ANY_RUN) exit_code = find_run_epoch(api, name);

@@ -372,7 +372,7 @@ static void show_files(const Brood__SavedFiles *files)
     if (files->n_versions == 0) {
         text_field("files", "nothing has been saved yet");
     } else {
-        const Brood__FilesVersion *newest = files->versions[0];
+        const Brood__Version *newest = files->versions[0];
         g_autofree char *size = usage_bytes_text(true, newest->size_bytes);
         g_autofree char *age = age_text(newest->saved_at, api_server_time_ms());
         show_field("files", "%s, saved %s ago as version %" PRIu64, size, age, newest->number);

@@ -5,10 +5,12 @@
 #include "lib/base/message.h"
 #include "lib/base/threads/background.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/model/chain_merges.h"
 #include "lib/pack/unpacker.h"
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/versions.h"
 
 #define ROUND_MS 200
 #define PAGE_NAMES 256
@@ -151,15 +153,16 @@ static void merge_free(void *data)
 
 /* ------------------------------------------------------------------ planning */
 
-/* A reference to its list, or NULL. */
+/* A reference to its list, or NULL. Sets the space of its rule in `bounds`. */
 static struct saved_files *files_of(const struct object_merges *merges,
-                                    const struct candidate *candidate)
+                                    const struct candidate *candidate, struct merge_bounds *bounds)
 {
     struct shared_state *shared = merges->store->plane->state;
+    const struct state *state = shared_state_read(shared);
     struct files_owner owner;
-    bool exists = state_find_files(shared_state_read(shared), candidate->name.child,
-                                   candidate->name.files_id, &owner);
+    bool exists = state_find_files(state, candidate->name.child, candidate->name.files_id, &owner);
     struct saved_files *files = exists ? saved_files_ref(owner.files) : NULL;
+    if (exists) bounds->space_bytes = owner_version_rule(state, &owner).files_bytes;
     shared_state_done(shared);
     return files;
 }
@@ -171,9 +174,11 @@ static void review(struct object_merges *merges, struct candidate *candidate)
     if (clock_boot_ms() >= candidate->retry_ms) candidate->failed_id = 0;
     struct merge merge = {.merges = merges, .candidate = candidate};
     bool is_short = merges->store->is_short;
-    struct merge_bounds bounds = {
-        candidate->failed_id, is_short ? UINT64_MAX : candidate->old_id,
-        merges->room_bytes - MIN(merges->room_bytes, merges->planned_bytes), is_short};
+    struct merge_bounds bounds = {.floor_id = candidate->failed_id,
+                                  .old_id = is_short ? UINT64_MAX : candidate->old_id,
+                                  .max_bytes = merges->room_bytes -
+                                               MIN(merges->room_bytes, merges->planned_bytes),
+                                  .is_short = is_short};
     if (clock_boot_ms() < candidate->large_retry_ms)
         bounds.max_bytes = MIN(bounds.max_bytes, candidate->failed_bytes / 2);
     bounds.max_bytes = MAX(bounds.max_bytes, LARGE_BYTES);
@@ -181,7 +186,7 @@ static void review(struct object_merges *merges, struct candidate *candidate)
         bounds.floor_id = MAX(bounds.floor_id, *top);
         if (*top == 0) merge.top = top;
     }
-    g_autoptr(saved_files_scope) files = files_of(merges, candidate);
+    g_autoptr(saved_files_scope) files = files_of(merges, candidate, &bounds);
     merge.link = saved_files_plan_merge(files, bounds);
     if (merge.link.content_id <= merges->own_id || merge.top == NULL) return;
     *merge.top = merge.link.content_id;
@@ -282,9 +287,9 @@ static void age_candidates(struct object_merges *merges, bool leads)
     while ((candidate = g_queue_peek_head(&merges->by_age)) != NULL &&
            candidate->due_ms <= clock_boot_ms()) {
         g_queue_unlink(&merges->by_age, &candidate->link);
-        g_autoptr(saved_files_scope) files = leads ? files_of(merges, candidate) : NULL;
-        if (candidate->running == 0 &&
-            saved_files_plan_merge(files, MERGE_UNBOUNDED).content_id == 0) {
+        struct merge_bounds bounds = MERGE_UNBOUNDED;
+        g_autoptr(saved_files_scope) files = leads ? files_of(merges, candidate, &bounds) : NULL;
+        if (candidate->running == 0 && saved_files_plan_merge(files, bounds).content_id == 0) {
             g_hash_table_remove(merges->candidates, object_text_of(&candidate->name).text);
             continue;
         }

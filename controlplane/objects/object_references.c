@@ -40,7 +40,9 @@ bool object_references_may_exist(const struct state *state)
 {
     g_autofree char *cursor = NULL;
     g_autoptr(GPtrArray) page = state_files_page(state, &cursor, PAGE_CHILDREN);
-    return page->len > 0 || cursor != NULL || state_next_blob(state, NULL) != NULL;
+    EACH_POINTER (const struct named_files, named, page)
+        if (saved_files_has_versions(named->files)) return true;
+    return cursor != NULL || state_next_blob(state, NULL) != NULL;
 }
 
 bool object_references_follow(const struct state *state, uint64_t *index, GArray *added,

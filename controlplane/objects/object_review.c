@@ -296,10 +296,13 @@ static void add_claims(struct group *group, const struct saved_files *known, con
         add_claim(group, top->copy->version, top, until, chosen);
     }
     /* The links of a known version may have been merged since the backup. */
-    Brood__FilesVersion versions[SAVED_FILES_MAX];
-    size_t count = saved_files_list(known, versions);
-    EACH_IN (Brood__FilesVersion, version, versions, count)
-        add_claim(group, version, g_hash_table_lookup(chosen, &version->content_id), NULL, chosen);
+    g_autoptr(GArray) versions = saved_files_list(known);
+    Brood__FilesVersion files = BROOD__FILES_VERSION__INIT;
+    EACH_ELEMENT (const struct version, version, versions) {
+        if (version->content_id == files.content_id) continue;
+        MESSAGE_SET(&files, content_id, version->content_id);
+        add_claim(group, &files, g_hash_table_lookup(chosen, &files.content_id), NULL, chosen);
+    }
 }
 
 static void examine_group(const struct object_name *first, void *data, GError **error)

@@ -4,7 +4,8 @@
 #include "controlplane/objects/object_references.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
-#include "raft_fsm/store/child_files.h"
+#include "lib/model/chain_merges.h"
+#include "raft_fsm/store/versions.h"
 
 #define PAGE_CHILDREN 256
 #define STEP_MS 200
@@ -42,15 +43,41 @@ static uint64_t released_bytes(struct object_store *store, const struct named_fi
         g_autoptr(object_file_scope) file = object_disk_read(store->disk, name, NULL);
         if (file != NULL) bytes += file->size;
     }
-    Brood__FilesVersion versions[SAVED_FILES_MAX];
-    return bytes ?: saved_files_waste_bytes(rest) / saved_files_list(rest, versions);
+    return bytes ?: saved_files_waste_bytes(rest) / saved_files_count(rest);
 }
 
 static bool can_merge(const struct saved_files *files, const struct disk_state *disk)
 {
     g_autoptr(saved_files_scope) newest = saved_files_only_newest(files);
-    const struct merge_bounds bounds = {0, UINT64_MAX, object_merges_room(disk, true), true};
+    const struct merge_bounds bounds = {0, UINT64_MAX, object_merges_room(disk, true), UINT64_MAX,
+                                        true};
     return saved_files_plan_merge(newest, bounds).content_id != 0;
+}
+
+/* The list without the version that would give way, for saved_files_unref; or NULL. */
+static struct saved_files *without_oldest(struct object_store *store,
+                                          const struct named_files *named,
+                                          const struct disk_state *disk)
+{
+    const struct state *state = shared_state_read(store->plane->state);
+    struct files_owner owner;
+    bool exists = state_find_files(state, named->name, saved_files_id(named->files), &owner);
+    const struct version_rule rule =
+        exists ? owner_version_rule(state, &owner) : (struct version_rule){0};
+    shared_state_done(store->plane->state);
+    if (!exists) return NULL;
+    return versions_without_oldest(named->files, &rule, can_merge(named->files, disk));
+}
+
+/* Whether the list's earlier versions take at least half as much as the largest did in the previous
+ * lap. One child with a long history must not cost the others theirs. */
+static bool is_among_largest(struct old_versions *old, const struct saved_files *files)
+{
+    g_autoptr(saved_files_scope) newest = saved_files_only_newest(files);
+    uint64_t used_bytes = saved_files_used_bytes(files);
+    uint64_t bytes = MAX(used_bytes - MIN(used_bytes, saved_files_used_bytes(newest)), 1);
+    old->lap_largest_bytes = MAX(old->lap_largest_bytes, bytes);
+    return old->largest_bytes != 0 && bytes >= old->largest_bytes / 2;
 }
 
 /* Advances the cursor by one page, or until `wanted_bytes` will have been freed. */
@@ -63,9 +90,8 @@ static void choose_files(struct old_versions *old, struct object_store *store,
         state_files_page(shared_state_read(shared), &old->cursor, PAGE_CHILDREN);
     shared_state_done(shared);
     EACH_POINTER (const struct named_files, named, page) {
-        g_autoptr(saved_files_scope) rest =
-            saved_files_without_oldest(named->files, can_merge(named->files, disk));
-        if (rest == NULL) continue;
+        g_autoptr(saved_files_scope) rest = without_oldest(store, named, disk);
+        if (rest == NULL || !is_among_largest(old, named->files)) continue;
         Brood__DropVersions__Files *files = message_new(&brood__drop_versions__files__descriptor);
         files->name = g_strdup(named->name);
         files->files_id = saved_files_id(named->files);
@@ -82,14 +108,17 @@ static bool drop_page(struct old_versions *old, struct object_store *store,
                       const struct disk_state *disk, uint64_t wanted_bytes)
 {
     message_autofree Brood__DropVersions *drop = message_new(&brood__drop_versions__descriptor);
-    if (old->cursor == NULL) old->lap_has_dropped = false;
+    MESSAGE_SET(drop, disks_are_full, true);
+    if (old->cursor == NULL) {
+        old->largest_bytes = old->lap_largest_bytes;
+        old->lap_largest_bytes = 0;
+    }
     choose_files(old, store, disk, wanted_bytes, drop);
-    old->lap_has_dropped |= drop->n_files > 0;
     Brood__Command command = BROOD__COMMAND__INIT;
     command.kind_case = BROOD__COMMAND__KIND_DROP_VERSIONS;
     command.drop_versions = drop;
     if (drop->n_files > 0 && !store_apply(store, &command)) return false;
-    return old->freed_bytes < wanted_bytes && (old->cursor != NULL || old->lap_has_dropped);
+    return old->freed_bytes < wanted_bytes && (old->cursor != NULL || old->lap_largest_bytes != 0);
 }
 
 void old_versions_step(struct old_versions *old, struct object_store *store,
@@ -99,7 +128,8 @@ void old_versions_step(struct old_versions *old, struct object_store *store,
     bool may_drop = view->status.leads && view->bucket == NULL && view->knows_all_versions;
     store->is_short = may_drop && !majority_has_room(store, view);
     if (!store->is_short) {
-        old->freed_bytes = 0;
+        old->freed_bytes = old->lap_largest_bytes = 0;
+        old_versions_clear(old);
         old->resume_ms = MAX(old->resume_ms, now_ms + NOTICE_MS);
     }
     if (now_ms < old->resume_ms) return;

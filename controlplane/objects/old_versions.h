@@ -1,7 +1,7 @@
 /* old_versions.h — the leader drops old versions while too few servers have room for a save
- * (docs/design/files.md#a-full-disk). It takes the oldest one of each child in turn, and pauses
- * when their objects add up to a useful size, until those have been collected. The upkeep's thread
- * only. */
+ * (docs/design/files.md#a-full-disk). It takes the oldest one of each child with a large history in
+ * turn, and pauses when their objects add up to a useful size, until those have been collected. The
+ * upkeep's thread only. */
 #ifndef BROOD_OBJECTS_OLD_VERSIONS_H
 #define BROOD_OBJECTS_OLD_VERSIONS_H
 
@@ -9,8 +9,9 @@
 
 /* Starts zeroed. */
 struct old_versions {
-    char *cursor;         /* the child whose turn was the last; NULL: a lap begins */
-    bool lap_has_dropped; /* a version */
+    char *cursor; /* the child whose turn was the last; NULL: a lap begins */
+    /* The most that the earlier versions of one child take, in the previous lap and in this one. */
+    uint64_t largest_bytes, lap_largest_bytes;
     uint64_t freed_bytes; /* since the last pause */
     uint64_t resume_ms;   /* nothing is dropped before then */
 };

@@ -161,11 +161,10 @@ void version_archive_free(struct version_archive *archive)
 /* ------------------------------------------------------------------ a stored version */
 
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          const Brood__FilesVersion *version, bool as_base, GError **error)
+                          uint64_t content_id, bool as_base, GError **error)
 {
     struct unpacker_options *options = &archive->options;
-    archive->chain =
-        object_chain_open(archive->store, child, files_id, version->content_id, 0, error);
+    archive->chain = object_chain_open(archive->store, child, files_id, content_id, 0, error);
     if (archive->chain == NULL) return false;
     options->mode = as_base ? UNPACKER_REBASE : UNPACKER_EXPORT;
     options->link_count = archive->chain->count;

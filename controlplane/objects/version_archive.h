@@ -21,7 +21,7 @@ void version_archive_free(struct version_archive *archive);
 /* Begins to merge the objects of a version, into a base or else a tar.zst. Has the errors of
  * object_chain_open. */
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          const Brood__FilesVersion *version, bool as_base, GError **error);
+                          uint64_t content_id, bool as_base, GError **error);
 
 /* Begins to make a base of any tar archive, whose files may occupy `max_bytes` in all. With this
  * and the next two functions, ERROR_INVALID and ERROR_TOO_LARGE mean that the archive is refused.

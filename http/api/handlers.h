@@ -45,6 +45,9 @@ char *exposed_ticket_key(const struct http_thread *thread, const struct state *s
                          const struct node_record *node);
 /* states.c */
 route_handler states_get, states_put, states_delete;
+/* restores.c */
+route_handler restores_post;
+
 /* objects/files_download.c, objects/files_replace.c */
 route_handler files_get, files_put;
 bool files_receive(struct request *request, struct fault *fault);

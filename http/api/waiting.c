@@ -20,6 +20,7 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/versions.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/application_views.h"
 
@@ -97,6 +98,9 @@ static struct awaited render_awaited(struct request *request, const struct state
         return (struct awaited){0};
     if (expected->name == NULL || expected->goal == GOAL_MACHINE_REMOVED)
         return (struct awaited){0};
+    const Brood__Restore *restore = state_service_restore(state, expected->name);
+    if (expected->goal == GOAL_RESTORED && restore != NULL)
+        return (struct awaited){"result", .json = json_encode_text(&restore->base, NULL)};
     const struct workload *workload = state_workload(state, expected->name);
     if (workload != NULL && (workload->wanted->count != COUNT_SINGLE ||
                              g_str_has_prefix(request->route->pattern, "/v1/services/"))) {
@@ -126,7 +130,7 @@ static enum fault_code fault_code_of(const struct request *request, Brood__Verdi
     if (cannot_start && request->route->wakes_worker)
         return FAULT_UNAVAILABLE; /* the next request tries again */
     if (outcome == OUTCOME(BLOCKED) && request->route->wakes_worker) return FAULT_THROTTLED;
-    bool may_repeat = !goal_is_of_rollout(goal) && goal != GOAL_COMPLETED;
+    bool may_repeat = !goal_is_of_rollout(goal) && goal != GOAL_COMPLETED && goal != GOAL_RESTORED;
     return outcome == OUTCOME(TIMED_OUT) && may_repeat ? FAULT_TIMEOUT : FAULT_CONFLICT;
 }
 

@@ -10,6 +10,7 @@
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "lib/model/spec/spec_diff.h"
+#include "lib/model/version_rule.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
@@ -195,17 +196,39 @@ static Brood__Binding *fill_binding(const struct child_record *child, Brood__Bin
     return binding;
 }
 
+static Brood__Version *version_of(const struct child_record *child, const GArray *versions,
+                                  size_t at)
+{
+    const struct version *version = &g_array_index(versions, struct version, at);
+    Brood__Version *shown = message_new(&brood__version__descriptor);
+    MESSAGE_SET(shown, number, version->number);
+    MESSAGE_SET(shown, saved_at, version->saved_at);
+    MESSAGE_SET(shown, size_bytes, version->size_bytes);
+    MESSAGE_SET(shown, state_bytes, version->state_bytes);
+    MESSAGE_SET(shown, release, version->release);
+    MESSAGE_SET(shown, origin, version->origin);
+    MESSAGE_SET(shown, lost, version->lost);
+    if (version->alarm_at != 0) MESSAGE_SET(shown, alarm_at, version->alarm_at);
+    if (version->replaced_by != 0) MESSAGE_SET(shown, replaced_by, version->replaced_by);
+    for (uint64_t release = version->first_checkpoint;
+         release != 0 && release <= version->last_checkpoint; release++)
+        if (version_is_checkpoint(child->files, version, release))
+            MESSAGE_APPEND(shown, checkpoint_of, release);
+    if (at == 0) return shown;
+    MESSAGE_SET(shown, replaced_at, version->replaced_at);
+    MESSAGE_SET(shown, expires_at,
+                version->replaced_at + version_kept_ms(versions, at, child->spec->rare->keep_ms));
+    return shown;
+}
+
 /* For message_free; NULL if the child has neither saved files nor versions. */
 static Brood__SavedFiles *saved_files_of(const struct child_record *child, size_t versions_max)
 {
-    Brood__FilesVersion versions[SAVED_FILES_MAX];
-    size_t count = saved_files_list(child->files, versions);
-    if (count == 0 && !child->spec->saved) return NULL;
+    if (saved_files_count(child->files) == 0 && !child->spec->saved) return NULL;
+    g_autoptr(GArray) versions = versions_list(child->files, child->stored, versions_max);
     Brood__SavedFiles *files = message_new(&brood__saved_files__descriptor);
-    for (size_t i = 0; i < MIN(count, versions_max); i++) {
-        versions[i].has_content_id = false;
-        MESSAGE_APPEND(files, versions, message_copy(&versions[i].base));
-    }
+    for (size_t at = 0; at < versions->len; at++)
+        MESSAGE_APPEND(files, versions, version_of(child, versions, at));
     files->error = g_strdup(child->rare->save_error);
     if (child_has_unsaved_files(child)) files->unsaved_on = g_strdup(child_files_on(child));
     return files;
@@ -324,7 +347,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
 
 char *render_child_text(const struct child_view *view)
 {
-    return encode_child(view->child, view->node, view->release, SAVED_FILES_MAX, json_encode_text);
+    return encode_child(view->child, view->node, view->release, LIMIT_VERSIONS, json_encode_text);
 }
 
 char *render_listed_child(const struct child_view *view, bool with_spec)

@@ -186,9 +186,9 @@
     512 /* of all versions of a child; further differences wait for a merge                        \
          */
 #define LIMIT_BUNDLE_SAVES 256
-#define LIMIT_BUNDLE_BYTES (1u << 20) /* of the objects of saves that are sent together */
-#define LIMIT_FILES_VERSIONS 32
-#define LIMIT_FILES_RETAINED 3 /* versions from before releases and replacements */
+#define LIMIT_BUNDLE_BYTES (1u << 20)        /* of the objects of saves that are sent together */
+#define LIMIT_VERSIONS 200                   /* of a child */
+#define LIMIT_VERSION_STATE_BYTES (1u << 20) /* of the states in its earlier versions */
 #define LIMIT_FREEZE_MS 30000  /* the warden then thaws the child, and the save fails */
 #define LIMIT_SWEEP_COPIES 500 /* in one request */
 

@@ -15,6 +15,9 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/outcome.c lib/model/outcome.h \
 	lib/model/restart_policy.c lib/model/restart_policy.h \
 	lib/model/saved_files.c lib/model/saved_files.h \
+	lib/model/chain_merges.c lib/model/chain_merges.h \
+	lib/model/version_list.c lib/model/version_list.h \
+	lib/model/version_rule.c lib/model/version_rule.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/call_receipts.c lib/model/call_receipts.h lib/model/state_patch.c lib/model/state_patch.h \

@@ -12,6 +12,7 @@ static const struct {
     [GOAL_REMOVED] = {"removed", 30000},
     [GOAL_ERASED] = {"erased", 120000},     /* a shared bundle stays in a bucket for 45 s */
     [GOAL_RELOADED] = {"reloaded", 120000}, /* longer than a hook's timeout */
+    [GOAL_RESTORED] = {"restored", 300000},
     [GOAL_DEPLOYED] = {"deployed", 300000}, /* a pause has no deadline, and CI must not hang */
     [GOAL_ROLLED_BACK] = {"rolled_back", 300000},
     [GOAL_DRAINED] = {"drained", 300000},

@@ -23,6 +23,7 @@ enum goal {
     GOAL_REMOVED,
     GOAL_ERASED, /* removed, and no server, bucket or node has the purged files any more */
     GOAL_RELOADED,
+    GOAL_RESTORED,
     GOAL_DEPLOYED,
     GOAL_ROLLED_BACK, /* as GOAL_DEPLOYED, but a rollback is the desired end */
     GOAL_DRAINED,

@@ -40,6 +40,12 @@ const char *stored_state_outbox(const struct stored_state *stored)
     return stored != NULL ? stored->data + stored->text_size + stored->receipts_size + 2 : "";
 }
 
+bool stored_state_data_equal(const struct stored_state *one, const struct stored_state *other)
+{
+    return (one != NULL ? one->alarm_at_ms : 0) == (other != NULL ? other->alarm_at_ms : 0) &&
+           g_strcmp0(stored_state_text(one), stored_state_text(other)) == 0;
+}
+
 uint64_t stored_state_text_index(const struct stored_state *stored)
 {
     return stored_state_text(stored) != NULL ? stored->index : 0;
@@ -218,6 +224,7 @@ static struct stored_state *apply(const struct stored_state *old, const Brood__S
     next->from_reply = change->has_from_reply ? change->from_reply : before.from_reply;
     next->has_deletes_key = change->has_deletes_key || before.has_deletes_key;
     next->deletes_key = change->has_deletes_key ? change->deletes_key : before.deletes_key;
+    next->changed_at_ms = change->has_changed_at ? change->changed_at : before.changed_at;
     next->index = change->has_index ? change->index : before.index;
     return next;
 }
@@ -254,6 +261,7 @@ Brood__StoredState stored_state_message(const struct stored_state *stored)
     if (stored->has_alarm_at) MESSAGE_SET(&message, alarm_at, stored->alarm_at_ms);
     if (stored->from_reply) MESSAGE_SET(&message, from_reply, true);
     if (stored->has_deletes_key) MESSAGE_SET(&message, deletes_key, stored->deletes_key);
+    if (stored->changed_at_ms != 0) MESSAGE_SET(&message, changed_at, stored->changed_at_ms);
     if (stored->index != 0) MESSAGE_SET(&message, index, stored->index);
     return message;
 }

@@ -26,6 +26,7 @@ struct stored_state {
     bool has_deletes_key : 1;
     bool deletes_key : 1;
     uint64_t alarm_at_ms; /* since 1970; 0: no alarm */
+    uint64_t changed_at_ms;
     uint64_t receipt_total;
     uint64_t index;
     char *archive; /* see call_receipts.h */
@@ -42,6 +43,8 @@ const char *stored_state_text(const struct stored_state *stored);
 const char *stored_state_outbox(const struct stored_state *stored);
 /* Whether it has a text, an alarm or a message. */
 bool stored_state_has_data(const struct stored_state *stored);
+/* Whether both have the same text and alarm. */
+bool stored_state_data_equal(const struct stored_state *one, const struct stored_state *other);
 /* The index that conditional requests refer to: that of the last write, or 0 without a text. */
 uint64_t stored_state_text_index(const struct stored_state *stored);
 /* Since when, or from when on, the child must be awake for its alarm or its outbox, in ms since

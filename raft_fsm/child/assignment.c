@@ -27,6 +27,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/versions.h"
 #include <string.h>
 
 /* After this time without reaching its restart_limit again, a child counts as settled. */
@@ -582,6 +583,7 @@ bool child_try_assign(struct state *state, const struct child_record *child, con
     struct child_record *next = child_copy(child);
     adoption_end(state, next);
     child_begin_assignment(state, next, node, state->index);
+    child_make_checkpoint(state, next);
     trial_begin(state, next);
     child_store(state, next, "assigned");
     return true;

@@ -10,6 +10,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/object_settings.h"
+#include "raft_fsm/store/versions.h"
 #include <inttypes.h>
 
 #define PARAMETER_BYTES_MAX 16384 /* of a claim, which no spec has checked yet */
@@ -30,6 +31,7 @@ static struct key_record *record_of_child(const struct child_record *child)
     struct key_record *record = key_record_new(child->name);
     record->files =
         child->files != NULL ? saved_files_ref(child->files) : saved_files_new(child->create_index);
+    record->stored = stored_state_ref(child->stored);
     record->create_index = child->create_index;
     record->number = rare->key_number;
     record->epoch = child->epoch;
@@ -255,7 +257,7 @@ static bool begin_lineage(const struct state *state, struct holder *holder,
 /* The objects that the backup has named for this version have since been merged into others. */
 static bool replace_links(struct key_record *record, const Brood__FilesCopy *copy)
 {
-    struct saved_files *files = saved_files_add(record->files, NULL, copy->links, copy->n_links, 0);
+    struct saved_files *files = saved_files_relink(record->files, copy->links, copy->n_links);
     if (files != NULL) saved_files_set(&record->files, files);
     return files != NULL;
 }
@@ -270,7 +272,7 @@ static bool merge_version(const struct state *state, struct holder *holder,
     Brood__FilesVersion newest = saved_files_newest(record->files);
     bool is_own =
         copy_is_issued(record->copy_state) && record->copy_epoch == claim->copy->copy_epoch;
-    if (saved_files_find(record->files, version.number).content_id == version.content_id)
+    if (saved_files_find_content(record->files, version.content_id).number != 0)
         return replace_links(record, claim->copy);
     if (!is_own && !is_replacement(claim) &&
         !state_files_may_be_lost(state, upload_index(&version)))
@@ -278,10 +280,17 @@ static bool merge_version(const struct state *state, struct holder *holder,
     if (version.number <= newest.number ||
         files_version_content(&version) <= files_version_content(&newest))
         return false;
-    if (is_replacement(claim) && newest.number != 0)
-        saved_files_set(&record->files, saved_files_retain_newest(record->files));
-    struct saved_files *files = saved_files_add(record->files, &version, claim->copy->links,
-                                                claim->copy->n_links, LIMIT_FILES_VERSIONS);
+    const struct version_change change = {.origin = version.origin,
+                                          .release = version.release,
+                                          .files_number = version.number,
+                                          .content_id = version.content_id,
+                                          .size_bytes = version.size_bytes,
+                                          .links = claim->copy->links,
+                                          .link_count = claim->copy->n_links,
+                                          .saved_at = version.saved_at,
+                                          .held_ms = is_replacement(claim) ? VERSION_HOLD_MS : 0};
+    const struct version_rule rule = version_rule_without_limits(state);
+    struct saved_files *files = versions_add(record->files, record->stored, &change, &rule);
     if (files == NULL) return false;
     saved_files_set(&record->files, files);
     /* It covers what had not been saved at the time of the backup. */
@@ -451,20 +460,16 @@ bool file_adoption_has_news(const struct state *state, const char *node,
 
 /* ------------------------------------------------------------ missing objects */
 
-static void record_fallback(struct state *state, const char *name, uint64_t lost, uint64_t newest)
+static void record_fallback(struct state *state, const char *name, bool has_files)
 {
     const struct child_record *child = sleeper_load(state, name);
     if (child == NULL) return;
     struct child_record *next = child_copy(child);
-    if (newest == 0) {
-        string_set(&next->rare->restore_error, ERROR_NO_VERSION);
-    } else {
-        g_autofree char *text =
-            g_strdup_printf("version %" PRIu64 " of its files was not in the backup or the store; "
-                            "it returns to version %" PRIu64 ", unless a node has a newer copy",
-                            lost, newest);
-        child_record_incident(state, next, text);
-    }
+    if (!has_files) string_set(&next->rare->restore_error, ERROR_NO_VERSION);
+    else
+        child_record_incident(state, next,
+                              "its newest files were not in the backup or the store; it returns to "
+                              "earlier ones, unless a node has a newer copy");
     child_store(state, next, "state");
 }
 
@@ -490,7 +495,7 @@ static void drop_versions(struct state *state, const Brood__MissingObjects *miss
         if (owner.child != NULL && owner.child->node != NULL) epoch -= 1;
         owner_record_unsaved(state, &owner, epoch, ERROR_NO_VERSION);
     } else if (number != newest.number && !is_removed) {
-        record_fallback(state, missing->name, newest.number, number);
+        record_fallback(state, missing->name, number != 0);
     }
 }
 

@@ -91,19 +91,6 @@ static void forget_former_copy(struct child_record *next)
     next->assigned->former_copy_epoch = 0;
 }
 
-/* A release may damage the files, so the version that it starts from is kept. The numbers of
- * releases repeat when a workload moves to another application. */
-static void retain_before_release(const struct state *state, struct child_record *next)
-{
-    Brood__FilesVersion newest = saved_files_newest(next->files);
-    const struct workload *workload = state_workload_of(state, next);
-    uint64_t index = files_version_content(&newest) >> OBJECT_INDEX_SHIFT;
-    bool is_own = release_has_spec_of(state, newest.release, next) &&
-                  (workload == NULL || index >= workload->spec_index);
-    if (newest.number == 0 || newest.retained || is_own) return;
-    saved_files_set(&next->files, saved_files_retain_newest(next->files));
-}
-
 void copy_begin_assignment(struct state *state, struct child_record *next)
 {
     Brood__ChildRare *rare = next->rare;
@@ -128,7 +115,6 @@ void copy_begin_assignment(struct state *state, struct child_record *next)
     /* The directory was last written without saves, or an operator has chosen it. */
     if (rare->copy_state == FILE_COPY(CHANGED) || (is_rebind && spec->bound))
         MESSAGE_SET(next->assigned->files, adopts_directory, true);
-    retain_before_release(state, next);
 }
 
 void copy_adopt_assignment(struct state *state, struct child_record *next,
@@ -328,7 +314,7 @@ static void record_lost_node(struct state *state, struct child_record *next)
     g_autofree char *text = g_strdup_printf(
         "it ended on '%s' without a final save; any changes since version %" G_GUINT64_FORMAT
         ", which was %s old, may be lost",
-        next->node, newest.number, age);
+        next->node, saved_files_current(next->files).number, age);
     child_record_incident(state, next, text);
     state_record_child(state, next, "data_left_behind", text);
 }
@@ -382,6 +368,14 @@ void copy_end_assignment(struct state *state, struct child_record *next,
             child_forget_unsaved_files(next);
         return_to_former_copy(state, next);
     }
+}
+
+void child_revoke_copy(struct child_record *next)
+{
+    child_forget_unsaved_files(next);
+    child_change_copy(next, COPY_REVOKED, 0, NULL);
+    if (next->rare->restore_error != NULL) string_set(&next->rare->worker_failure, NULL);
+    string_set(&next->rare->restore_error, NULL);
 }
 
 void copy_disown(struct state *state, struct child_record *next)

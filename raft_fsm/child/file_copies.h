@@ -32,6 +32,8 @@ void copy_record_set_aside(struct state *state, struct child_record *next, const
  * files belong to another record, that one is changed at once. */
 void copy_end_assignment(struct state *state, struct child_record *next,
                          const Brood__ChildStatus *status);
+/* Its newest version has got other files, so no node has a valid copy. */
+void child_revoke_copy(struct child_record *next);
 /* It is being removed, and gives up its files. They are deleted unless they have been kept. */
 void copy_disown(struct state *state, struct child_record *next);
 /* Undoes the moves away from the node that wait for a failing restore, if it can now take those

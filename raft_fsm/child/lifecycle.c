@@ -1,6 +1,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "lib/model/advice.h"
 #include "raft_fsm/child/file_copies.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/prefetch.h"
@@ -49,6 +50,7 @@ static void update_workload(struct state *state, const struct child_record *old,
 
 void child_store(struct state *state, struct child_record *next, const char *type)
 {
+    if (restore_review(state, next) && type == NULL) type = "state";
     runs_follow_child(state, next);
     if (next->node == NULL && !child_keeps_memory(next)) next->memory_bytes = 0;
     bool stays = next->node != NULL && !child_stop_has_begun(next);

@@ -7,6 +7,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/versions.h"
 
 #define RESPONSE(kind) BROOD__HANDOFF_RESPONSE__KIND__##kind
 
@@ -24,7 +25,7 @@ static void overwrite_state(struct state *state, struct child_record *next, cons
     handoff_skip(state, next);
     trial_keep(next);
     next->assigned->state_replaced = next->want_down;
-    child_set_stored(next, stored_state_with_text(next->stored, text, state->index));
+    child_overwrite_state(state, next, text);
     string_set(&next->rare->handoff_error, NULL);
 }
 
@@ -174,8 +175,7 @@ bool handoff_apply_status(struct state *state, const struct child_record *child,
 void handoff_apply_end(struct state *state, struct child_record *next,
                        const Brood__ChildStatus *status)
 {
-    if (handoff_is_unwanted(state, next))
-        child_set_stored(next, stored_state_without_data(next->stored));
+    if (handoff_is_unwanted(state, next)) child_overwrite_state(state, next, NULL);
     if (!child_owes_handoff(next) || stores_with_replies(next)) return;
     /* In any other state, it has ended by itself before its agent saw the request. */
     if (status == NULL || status->state == BROOD__CHILD_STATE__LOST)

@@ -10,6 +10,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/state_internal.h"
+#include "raft_fsm/store/versions.h"
 #include <string.h>
 
 #define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
@@ -48,6 +49,17 @@ static bool exceeds_limit(const struct state *state, const struct spec *spec,
            on_demand_limits(service).max_state_bytes;
 }
 
+bool state_growth_check(const struct state *state, const struct spec *spec,
+                        const struct stored_state *old, const struct stored_state *stored,
+                        struct fault *fault)
+{
+    if (!exceeds_limit(state, spec, old, stored)) return true;
+    return fault_set(fault, FAULT_THROTTLED, "",
+                     "the service '%s' would exceed its on_demand.max_state_bytes; delete workers, "
+                     "or raise the limit",
+                     spec->service);
+}
+
 bool state_replacement_check(const struct state *state, const struct spec *spec,
                              const struct stored_state *old, const char *text, struct fault *fault)
 {
@@ -60,11 +72,7 @@ bool state_replacement_check(const struct state *state, const struct spec *spec,
     if (!stored_state_check(&change, fault)) return false;
     if (text != NULL && !json_check(text, strlen(text), fault)) return false;
     g_autoptr(stored_state_scope) stored = stored_state_with_text(old, text, state->index);
-    if (!exceeds_limit(state, spec, old, stored)) return true;
-    return fault_set(fault, FAULT_THROTTLED, "",
-                     "the service '%s' would exceed its on_demand.max_state_bytes; delete workers, "
-                     "or raise the limit",
-                     spec->service);
+    return state_growth_check(state, spec, old, stored, fault);
 }
 
 static Brood__StateResponse__Refusal find_refusal(const struct state *state,
@@ -94,7 +102,7 @@ static void store(struct state *state, const struct child_record *child,
 {
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
-    child_set_stored(next, stored_state_ref(stored));
+    child_write_state(state, next, stored);
     if (child->removing) removed_data_update_state(state, next);
     if (request->handoff && child_owes_handoff(child)) {
         handoff_record_export(state, next);
@@ -136,11 +144,13 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
         if (patched == NULL) return REFUSAL(STALE_PATCH);
     }
     MESSAGE_SET(&change, index, state->index);
+    change.has_changed_at = false;
     /* The hand-off has brought a state that no reply had stored. */
     if (request->handoff && !change.from_reply) MESSAGE_SET(&change, from_reply, false);
     g_autoptr(stored_state_scope) stored =
         has_too_many_receipts(state, child) ? stored_state_apply_sparingly(child->stored, &change)
                                             : stored_state_apply(child->stored, &change);
+    if (!stored_state_data_equal(child->stored, stored)) stored->changed_at_ms = state->stamp_ms;
     /* An agent refuses calls long before this, unless it is compromised. */
     if (stored_state_count_receipts(stored) > 3 * LIMIT_CURRENT_RECEIPTS)
         return REFUSAL(NOT_ASSIGNED);

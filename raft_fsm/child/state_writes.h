@@ -19,5 +19,9 @@ Brood__StateResponse *state_response_new(const struct child_record *child);
  * child with this spec. Returns false with a fault if it is invalid or exceeds a limit. */
 bool state_replacement_check(const struct state *state, const struct spec *spec,
                              const struct stored_state *old, const char *text, struct fault *fault);
+/* Checks that a request may replace `old` with `stored` within on_demand.max_state_bytes. */
+bool state_growth_check(const struct state *state, const struct spec *spec,
+                        const struct stored_state *old, const struct stored_state *stored,
+                        struct fault *fault);
 
 #endif

@@ -1,6 +1,7 @@
 #include "raft_fsm/child/trial_data.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
@@ -63,10 +64,8 @@ void trial_begin(const struct state *state, struct child_record *next)
         MESSAGE_SET(rare->trial, secrets_rollout, rollout);
     Brood__StoredState stored = stored_state_message(next->stored);
     if (next->stored != NULL) rare->trial->stored = message_copy(&stored.base);
-    Brood__FilesVersion newest = saved_files_newest(next->files);
-    if (!next->spec->saved || newest.number == 0 || child_has_unsaved_files(next)) return;
-    saved_files_set(&next->files, saved_files_retain_newest(next->files));
-    rare->trial->version = newest.number;
+    if (!child_has_unsaved_files(next))
+        rare->trial->version = saved_files_current(next->files).number;
 }
 
 void trial_keep(struct child_record *next)
@@ -87,25 +86,13 @@ void trial_apply_end(struct child_record *next, const Brood__ChildStatus *status
         trial_keep(next);
 }
 
-/* The discarded version stays in the list, so that an operator can still inspect it. */
-static void restore_files(struct state *state, struct child_record *next, uint64_t number)
-{
-    Brood__FilesVersion version = saved_files_find(next->files, number);
-    uint64_t newest = saved_files_newest(next->files).number;
-    if (version.number == 0 || version.lost) return;
-    if (newest == number && !child_has_unsaved_files(next)) return;
-    struct saved_files *files = saved_files_repeat(next->files, &version, state->stamp_ms);
-    files_record_change(state, next->name, next->files, files);
-    saved_files_set(&next->files, files);
-    child_forget_unsaved_files(next);
-    child_change_copy(next, COPY_REVOKED, 0, NULL);
-}
-
 static void discard(struct state *state, struct child_record *next)
 {
     const Brood__StoredState *stored = next->rare->trial->stored;
+    const struct version version = saved_files_find(next->files, next->rare->trial->version);
+    if (version.number != 0 && !version.lost)
+        child_restore(state, next, &version, state->index, true, &(struct fault){0});
     child_set_stored(next, stored != NULL ? stored_state_apply(NULL, stored) : NULL);
-    restore_files(state, next, next->rare->trial->version);
     trial_keep(next);
 }
 

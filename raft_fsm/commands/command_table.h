@@ -74,6 +74,8 @@
         permit_commit_saves, no_specs)                                                             \
     ROW(MERGE_LINKS, merge_links, apply_merge_links, no_dry_run, USES_RESERVE, permit_admin,       \
         no_specs)                                                                                  \
+    ROW(RESTORE_VERSIONS, restore_versions, apply_restore_versions, check_restore_versions,        \
+        NEEDS_SPACE, permit_restore_versions, no_specs)                                            \
     ROW(REPLACE_FILES, replace_files, apply_replace_files, check_replace_files, NEEDS_SPACE,       \
         permit_replace_files, no_specs)                                                            \
     ROW(REVIEW_FILES, review_files, apply_review_files, no_dry_run, USES_RESERVE,                  \

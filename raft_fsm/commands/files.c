@@ -6,6 +6,7 @@
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/file_copies.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/commands/handlers.h"
@@ -15,6 +16,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/object_settings.h"
+#include "raft_fsm/store/versions.h"
 #include <inttypes.h>
 
 /* The newest spec for the owner's files, for message_free. NULL if their workload is removed. */
@@ -23,23 +25,6 @@ static Brood__ChildSpec *unpack_spec(const struct state *state, const struct fil
     if (owner->child != NULL) return spec_unpack(owner->child->spec);
     const struct workload *service = state_service(state, owner->table->head->workload);
     return service != NULL ? spec_unpack(service->wanted->spec) : NULL;
-}
-
-/* Returns a new list, in which `version` has the next number, the present time and the content that
- * `link` leads to. The link's parent must exist. */
-static struct saved_files *add_version(const struct state *state, const struct saved_files *files,
-                                       uint64_t files_id, Brood__FilesVersion version,
-                                       Brood__ChainLink *link, const Brood__ChildSpec *spec)
-{
-    g_autoptr(saved_files_scope) old =
-        files != NULL ? saved_files_ref(files) : saved_files_new(files_id);
-    version.number = saved_files_newest(old).number + 1;
-    version.saved_at = state->stamp_ms;
-    MESSAGE_SET(&version, content_id, link->content_id);
-    /* Another spec says nothing about versions, and its rollback should find them all. */
-    bool has_limit = spec != NULL && spec_is_saved(spec);
-    return saved_files_add(old, &version, &link, 1,
-                           has_limit ? spec_saves(spec)->keep : LIMIT_FILES_VERSIONS);
 }
 
 /* For message_free; NULL if there are no versions. */
@@ -143,6 +128,11 @@ static uint64_t writing_release(const struct state *state, const struct files_ow
     return newest.number != 0 ? newest.release : owner->child->release;
 }
 
+static const struct stored_state *owner_stored(const struct files_owner *owner)
+{
+    return owner->child != NULL ? owner->child->stored : key_table_stored(owner->table, owner->key);
+}
+
 static Brood__SaveResponse *commit_save(struct state *state, const Brood__CommitSaves *command,
                                         const Brood__CommitSave *save)
 {
@@ -154,18 +144,23 @@ static Brood__SaveResponse *commit_save(struct state *state, const Brood__Commit
         return files_defer_save(fault.detail);
     struct files_owner owner;
     state_find_files(state, save->name, save->files_id, &owner);
-    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
-    version.size_bytes = save->size_bytes;
-    version.release = writing_release(state, &owner, save);
-    Brood__ChainLink link = BROOD__CHAIN_LINK__INIT;
+    Brood__ChainLink link = BROOD__CHAIN_LINK__INIT, *links = &link;
     link.content_id = link.object_id = command->object_id;
     link.parent_id = save->parent_id;
     link.bytes = save->bytes;
     link.whole_bytes = save->whole_bytes;
-    message_autofree Brood__ChildSpec *spec = unpack_spec(state, &owner);
+    const struct version_change change = {.release = writing_release(state, &owner, save),
+                                          .files_number = save->after + 1,
+                                          .content_id = link.content_id,
+                                          .size_bytes = save->size_bytes,
+                                          .links = &links,
+                                          .link_count = 1};
+    const struct version_rule rule = owner_version_rule(state, &owner);
+    g_autoptr(saved_files_scope) old =
+        owner.files != NULL ? saved_files_ref(owner.files) : saved_files_new(save->files_id);
     struct saved_files *files = NULL;
     if (!saved_files_has_content(owner.files, link.content_id))
-        files = add_version(state, owner.files, save->files_id, version, &link, spec);
+        files = versions_add(old, owner_stored(&owner), &change, &rule);
     if (files == NULL) return files_defer_save("its object does not fit the earlier ones");
     response = save_response_new(SAVE_RESULT(COMMITTED), files);
     owner_record_save(state, &owner, files, covers_unsaved_files(&owner, node, save));
@@ -191,7 +186,7 @@ void apply_merge_links(struct state *state, const Brood__MergeLinks *command,
     struct saved_files *files = NULL;
     if (state_find_files(state, command->name, command->files_id, &owner) &&
         saved_files_has_content(owner.files, command->link->content_id))
-        files = saved_files_add(owner.files, NULL, &command->link, 1, 0);
+        files = saved_files_relink(owner.files, &command->link, 1);
     result->changed = files != NULL;
     if (files != NULL) owner_record_save(state, &owner, files, false);
     else fault_set(&result->fault, FAULT_CONFLICT, "", "no version needs these links any more");
@@ -203,8 +198,7 @@ void apply_merge_links(struct state *state, const Brood__MergeLinks *command,
 static bool check_new_key(const struct state *state, const Brood__ReplaceFiles *command,
                           char *service, struct fault *fault)
 {
-    if (service == NULL || command->origin == ORIGIN(RESTORE))
-        return state_no_child(state, command->name, "", fault);
+    if (service == NULL) return state_no_child(state, command->name, "", fault);
     Brood__KeyRequest request = BROOD__KEY_REQUEST__INIT;
     request.service = service;
     request.key = (char *)key_name_key(command->name);
@@ -224,7 +218,8 @@ static struct child_record *find_replaced(const struct state *state, const char 
 static bool check_source(const Brood__ReplaceFiles *command, const struct spec *spec,
                          struct fault *fault)
 {
-    if (command->origin == ORIGIN(SAVE) || command->files_id == 0 || command->base_id == 0)
+    bool has_origin = command->origin == ORIGIN(UPLOAD) || command->origin == ORIGIN(COPY);
+    if (!has_origin || command->files_id == 0 || command->base_id == 0)
         return fault_set(fault, FAULT_INVALID, "", "the new files have not been stored");
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     if (command->size_bytes > spec_saves(message)->max_size_bytes)
@@ -266,25 +261,39 @@ static bool check_existing(const struct state *state, const Brood__ReplaceFiles 
     return fault_advise(fault, ADVICE_ABANDON_DATA, NULL, NULL);
 }
 
-/* The files that would be replaced must be known. */
-static bool check_adopted(const struct state *state, const char *name, struct fault *fault)
+/* The child's list with the new version, for saved_files_unref. */
+static struct saved_files *replace_version(const struct state *state,
+                                           const struct child_record *child,
+                                           const Brood__ReplaceFiles *command, bool *is_held)
 {
-    if (!state_has_adopted_files(state))
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "files cannot be replaced until the recovered cluster has adopted all of them");
-    else if (state_found_record(state, name) != NULL)
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "'%s' has files from before the recovery, which it gets when it is created",
-                  name);
-    else return true;
-    return fault_advise(fault, ADVICE_SEE_STATUS, NULL, NULL);
+    Brood__ChainLink link = BROOD__CHAIN_LINK__INIT, *links = &link;
+    link.content_id = link.object_id = command->base_id;
+    link.bytes = link.whole_bytes = command->size_bytes;
+    const struct version_change change = {.origin = command->origin,
+                                          .release = child_release_label(state, child).number,
+                                          .files_number =
+                                              saved_files_newest(child->files).number + 1,
+                                          .content_id = link.content_id,
+                                          .size_bytes = command->size_bytes,
+                                          .links = &links,
+                                          .link_count = 1,
+                                          .held_ms = VERSION_HOLD_MS};
+    return child_replace_version(state, child, change, is_held);
+}
+
+static bool check_held(const struct state *state, const Brood__ReplaceFiles *command,
+                       const struct child_record *child, struct fault *fault)
+{
+    bool is_held;
+    saved_files_unref(replace_version(state, child, command, &is_held));
+    return is_held || command->abandon_data || restore_refuse_unheld(child, fault);
 }
 
 bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *command,
                          struct apply_result *result)
 {
     struct fault *fault = &result->fault;
-    if (!check_adopted(state, command->name, fault)) return false;
+    if (!restore_check_adopted(state, command->name, fault)) return false;
     g_autoptr(child_scope) child = find_replaced(state, command->name);
     g_autofree char *service = key_name_service(command->name);
     if (child == NULL && !check_new_key(state, command, service, fault)) return false;
@@ -294,47 +303,16 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
         return fault_set(fault, FAULT_CONFLICT, "",
                          "the files of '%s' are not saved: set 'files: saved' in its spec",
                          command->name);
-    uint64_t newest = child != NULL ? saved_files_newest(child->files).number : 0;
+    uint64_t newest = child != NULL ? saved_files_current(child->files).number : 0;
     if (!check_condition(command->condition, newest, fault)) return false;
     if (!check_source(command, spec, fault)) return false;
     if (!check_files_id(state, command, child, fault)) return false;
     if (!state_check_new_object(state, command->base_id, fault)) return false;
     if (child != NULL && !check_existing(state, command, child, fault)) return false;
+    if (child != NULL && !check_held(state, command, child, fault)) return false;
     result->created = child == NULL;
     result->changed = true;
     return true;
-}
-
-static void replace_versions(struct state *state, struct child_record *next,
-                             const Brood__ReplaceFiles *command)
-{
-    Brood__FilesVersion version = BROOD__FILES_VERSION__INIT;
-    version.size_bytes = command->size_bytes;
-    version.release = child_release_label(state, next).number;
-    version.origin = command->origin;
-    Brood__ChainLink link = BROOD__CHAIN_LINK__INIT;
-    link.content_id = link.object_id = command->base_id;
-    link.bytes = link.whole_bytes = command->size_bytes;
-    if (saved_files_has_versions(next->files))
-        saved_files_set(&next->files, saved_files_retain_newest(next->files));
-    message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    struct saved_files *files =
-        add_version(state, next->files, command->files_id, version, &link, spec);
-    g_assert(files != NULL); /* a base needs no other link */
-    files_record_change(state, next->name, next->files, files);
-    saved_files_set(&next->files, files);
-}
-
-static void record_replacement(struct state *state, const struct child_record *next,
-                               const Brood__ReplaceFiles *command)
-{
-    g_autoptr(GString) text = g_string_new(NULL);
-    g_string_printf(text, "version %" PRIu64 " of its files was ",
-                    saved_files_newest(next->files).number);
-    if (command->origin == ORIGIN(RESTORE))
-        g_string_append_printf(text, "restored from version %" PRIu64, command->number);
-    else g_string_append(text, command->origin == ORIGIN(COPY) ? "copied" : "uploaded");
-    state_record_child(state, next, "updated", text->str);
 }
 
 void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command,
@@ -347,12 +325,13 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, command->name));
     trial_keep(next);
-    replace_versions(state, next, command);
-    record_replacement(state, next, command);
-    child_forget_unsaved_files(next);
-    child_change_copy(next, COPY_REVOKED, 0, NULL);
-    if (next->rare->restore_error != NULL) string_set(&next->rare->worker_failure, NULL);
-    string_set(&next->rare->restore_error, NULL);
+    if (next->files == NULL) next->files = saved_files_new(command->files_id);
+    child_set_versions(state, next, replace_version(state, next, command, NULL));
+    g_autofree char *text =
+        g_strdup_printf("version %" PRIu64 " was %s", saved_files_current(next->files).number,
+                        command->origin == ORIGIN(COPY) ? "copied" : "uploaded");
+    state_record_child(state, next, "updated", text);
+    child_revoke_copy(next);
     bool restarts = next->node != NULL && !next->want_down;
     if (restarts) child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
     child_store(state, next, restarts ? "restart" : NULL);
@@ -422,7 +401,8 @@ static Brood__FilesCopy__Verdict find_verdict(const struct state *state, const c
 static bool is_irreplaceable(const struct files_owner *owner, const Brood__FilesCopy *copy)
 {
     if (!copy->unsaved || copy->set_aside) return false;
-    if (copy->version != NULL && saved_files_find(owner->files, copy->version->number).lost)
+    if (copy->version != NULL &&
+        saved_files_find_content(owner->files, copy->version->content_id).lost)
         return true;
     return owner->copy.state == FILE_COPY(STRANDED) && owner->copy.epoch == copy->copy_epoch &&
            copy->error != NULL;

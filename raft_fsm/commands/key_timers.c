@@ -1,6 +1,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -65,7 +66,8 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
 {
     GPtrArray *services = g_ptr_array_new();
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
-        if (table->head->sweep_after != NULL || due_alarm(state, table, date_ms) != NULL ||
+        if (table->head->sweep_after != NULL || service_restore_is_due(table) ||
+            due_alarm(state, table, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
             is_deletion_old(table, steady_ms) || due_found_keys(state, table) != NULL ||
             worker_queue_is_due(state, table->head->workload, steady_ms))
@@ -149,7 +151,7 @@ static bool free_discarded_state(struct state *state, struct key_table *table)
     string_set(&table->head->sweep_after, key != NULL ? key->name : NULL);
     if (key == NULL || key_table_stored(table, key) == key->stored) return true;
     struct key_record *next = key_copy(key);
-    key_discard_state(next);
+    key_discard_state(state, next, table->head->discarded_index - 1);
     key_table_put(table, next);
     return true;
 }
@@ -158,9 +160,9 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
                         struct apply_result *result)
 {
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
-    static const key_timer timers[] = {wake_for_alarm, advance_queue,      expire_key,
-                                       drop_receipts,  forget_deleted_key, free_discarded_state,
-                                       offer_found_key};
+    static const key_timer timers[] = {
+        service_restore_advance, wake_for_alarm,     advance_queue,        expire_key,
+        drop_receipts,           forget_deleted_key, free_discarded_state, offer_found_key};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */
     for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {

@@ -862,7 +862,9 @@ static bool may_request_key(struct auth_context *auth, const Brood__Command *com
 /* A program may execute its files, so they need the same rights as its spec. */
 static bool may_replace_files(struct auth_context *auth, const Brood__Command *command)
 {
-    const char *name = command->replace_files->name;
+    const char *name = command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES
+                           ? command->replace_files->name
+                           : command->restore_versions->name;
     g_autofree char *service = key_name_service(name);
     return may_alter(auth, service != NULL ? service : name);
 }
@@ -962,6 +964,7 @@ const struct permission permit_put_supervisor = {.user = may_put_supervisor};
 const struct permission permit_register_node = {.user = is_admin, .node = registering_node};
 const struct permission permit_replace_files = {.user = may_replace_files};
 const struct permission permit_report = {.user = is_admin, .node = reporting_node};
+const struct permission permit_restore_versions = {.user = may_replace_files};
 const struct permission permit_review_files = {.user = is_admin, .node = sweeping_node};
 const struct permission permit_revoke_token = {.user = may_revoke, .restricts_admins = true};
 const struct permission permit_workload_request = {.user = may_request};

@@ -20,6 +20,7 @@ struct apply_result {
     Brood__AgentRegistered *registered;
     GPtrArray *states;           /* Report: Brood__StateResponse *; freed with the result */
     bool awaits_surge;           /* Report: as in ReportResponse */
+    Brood__Restore *restore;     /* Restore versions */
     Brood__SaveResponses *saves; /* Commit saves */
     Brood__LeaseGrant *grant;    /* of a renewal, which the leader grants without a command */
     /* Apply manifest, and dry runs that concern a rollout: Brood__PlanStep *; freed with the

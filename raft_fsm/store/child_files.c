@@ -278,7 +278,7 @@ GPtrArray *state_files_page(const struct state *state, char **after, size_t limi
             break;
         }
         last = source->name;
-        if (saved_files_has_versions(source->files)) {
+        if (saved_files_count(source->files) > 0) {
             struct named_files named = {g_strdup(last), saved_files_ref(source->files)};
             g_ptr_array_add(page, g_memdup2(&named, sizeof named));
         }
@@ -356,6 +356,12 @@ void files_record_change(struct state *state, const char *name, const struct sav
     g_autoptr(GArray) old_links = saved_files_links(old), next_links = saved_files_links(next);
     record_objects(state, name, saved_files_id(next), next_links, old_links);
     record_objects(state, name, saved_files_id(old), old_links, next_links);
+    /* Even if no object is released, the leader must look for links that it can merge now. */
+    uint64_t added = saved_files_current(next).number - saved_files_current(old).number;
+    if (next_links->len > 1 && saved_files_count(next) < saved_files_count(old) + added &&
+        saved_files_current(next).content_id == saved_files_current(old).content_id)
+        files_record_object(state, name, saved_files_id(next),
+                            g_array_index(next_links, Brood__ChainLink, 0).object_id);
 }
 
 void files_request_sweep(struct state *state)

@@ -282,7 +282,7 @@ static bool has_needed_copies(const struct state *state, const char *node)
     EACH_TREE_VALUE (const struct key_table, table, state->keys->removed)
         if (g_hash_table_contains(table->copies, node)) return true;
     EACH_CHILD (child, walk_children(state, NULL))
-        if (child->node == NULL && child->files != NULL &&
+        if (child->node == NULL && saved_files_has_versions(child->files) &&
             g_strcmp0(child_copy_on(child), node) == 0)
             return true;
     return false;

@@ -257,7 +257,7 @@ void data_follow_spec(const struct state *state, struct child_record *next)
     }
     /* If all of its files are saved, any node can restore them. */
     if (next->node == NULL && !copy_has_files(next->rare->copy_state) &&
-        (copy_is_issued(next->rare->copy_state) || next->files != NULL))
+        (copy_is_issued(next->rare->copy_state) || saved_files_has_versions(next->files)))
         return;
     bool has_started = next->started_at_ms != 0;
     const char *last = next->node == NULL && has_started ? next->previous_node : next->node;

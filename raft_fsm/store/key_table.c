@@ -7,6 +7,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/records.h"
+#include "raft_fsm/store/versions.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------ records */
@@ -39,8 +40,9 @@ Brood__ChildRare *key_edit_rare(struct key_record *key)
     return key->rare;
 }
 
-void key_discard_state(struct key_record *key)
+void key_discard_state(const struct state *state, struct key_record *key, uint64_t index)
 {
+    saved_files_set(&key->files, versions_after_discard(state, key, index));
     g_autoptr(stored_state_scope) stored = key->stored;
     key->stored = stored_state_without_data(stored);
     key->wake_at_ms = 0;
@@ -150,6 +152,8 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
 {
     size_t size = stored_state_receipt_bytes(key->stored);
     table->receipt_bytes = one_more ? table->receipt_bytes + size : table->receipt_bytes - size;
+    size = saved_files_state_bytes(key->files);
+    table->version_bytes = one_more ? table->version_bytes + size : table->version_bytes - size;
     if (key->is_deleted) {
         count_in_index(table->deletions, key, one_more);
         return;
@@ -171,7 +175,7 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
     if (key->data != NULL) count_in(table->by_node, g_strdup(key->data->node), one_more);
     else if (copy_has_files(key->copy_state))
         count_in(table->by_node, g_strdup(key->node), one_more);
-    else if (copy_is_issued(key->copy_state) && key->files != NULL)
+    else if (copy_is_issued(key->copy_state) && saved_files_has_versions(key->files))
         count_in(table->copies, g_strdup(key->node), one_more);
 }
 

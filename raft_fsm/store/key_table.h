@@ -13,8 +13,8 @@ struct key_record *key_record_new(const char *name);
 struct key_record *key_copy(const struct key_record *key);
 /* The rare fields of a record that is being edited, which gets them if it has none. */
 Brood__ChildRare *key_edit_rare(struct key_record *key);
-/* Deletes the state and the alarm of a record that is being edited. */
-void key_discard_state(struct key_record *key);
+/* Deletes the state and the alarm of a record that is being edited, for the request at `index`. */
+void key_discard_state(const struct state *state, struct key_record *key, uint64_t index);
 /* Any thread. */
 void key_unref(struct key_record *key);
 /* The record that contains this name, which comes from one of a table's sets. Accepts NULL. */
@@ -34,13 +34,14 @@ struct key_table {
     GTree *unsaved;      /* a name_set for each node on which keys have unsaved files */
     GTree *by_home;      /* a name_set for each node and agent id to which keys are bound */
     GHashTable *blobs;   /* see blobs_count_parameters */
-    uint64_t state_bytes, receipt_bytes; /* of the keys */
-    uint64_t expire_ms;                  /* from the newest spec, or the last one */
+    uint64_t state_bytes, receipt_bytes, version_bytes; /* of the keys */
+    uint64_t expire_ms;                                 /* from the newest spec, or the last one */
 
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */
     struct worker_places places;
-    uint32_t max_running; /* from the newest spec */
+    uint64_t max_state_bytes; /* these two are from the newest spec */
+    uint32_t max_running;
 };
 /* Copies `head`. */
 struct key_table *key_table_new(const Brood__KeyTable *head);

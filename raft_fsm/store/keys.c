@@ -7,6 +7,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/versions.h"
 #include <string.h>
 
 #define ALARM_RETRY_MIN_MS 1000
@@ -77,6 +78,7 @@ void keys_follow_service(struct state *state, const struct workload *service)
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     const Brood__OnDemand *limits = spec_on_demand(spec);
     table->expire_ms = (uint64_t)limits->expire_ms;
+    table->max_state_bytes = limits->max_state_bytes;
     table->max_running = limits->max_running;
     keys_index_crowded(state, table);
 }
@@ -92,6 +94,8 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
     totals->state_bytes = one_more ? totals->state_bytes + size : totals->state_bytes - size;
     size = stored_state_receipt_bytes(child->stored);
     totals->receipt_bytes = one_more ? totals->receipt_bytes + size : totals->receipt_bytes - size;
+    size = saved_files_state_bytes(child->files);
+    totals->version_bytes = one_more ? totals->version_bytes + size : totals->version_bytes - size;
     if (!child_is_asleep(child)) {
         totals->awake += step;
         worker_places_count(&table->places, child, one_more);
@@ -138,6 +142,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     }
     if (child_recent_incident(worker, state->steady_ms) != NULL) {
         kept.incident = rare->incident;
+        if (rare->restore != NULL && rare->restore->error != NULL) kept.restore = rare->restore;
         kept.incident_ms = rare->incident_ms;
         kept.set_aside_on = rare->set_aside_on;
         kept.state_lost_index = rare->state_lost_index;
@@ -252,7 +257,9 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
         g_clear_pointer(&next->rare->trial, message_free);
     }
     next->previous_node = shared_string_ref(key->node);
-    next->files = saved_files_ref(key->files);
+    next->files = is_discarded
+                      ? versions_after_discard(state, key, table->head->discarded_index - 1)
+                      : saved_files_ref(key->files);
     child_take_copy(next, key_file_copy(key));
     if (key->data != NULL) next->rare->data = message_copy(&key->data->base);
     data_follow_spec(state, next);
@@ -382,6 +389,7 @@ struct key_totals state_key_totals(const struct state *state, const char *servic
     totals.asleep += (uint32_t)name_set_count(table->keys);
     totals.state_bytes += table->state_bytes;
     totals.receipt_bytes += table->receipt_bytes;
+    totals.version_bytes += table->version_bytes;
     return totals;
 }
 
@@ -410,12 +418,14 @@ static const char *check_table(const struct state *state, const struct key_table
     if (service == NULL || service->wanted->count != COUNT_ON_DEMAND)
         return "there are keys without an on-demand service";
     struct key_totals counted = {0};
-    uint32_t holders = 0;
+    uint32_t holders = 0, restoring = 0;
     EACH_CHILD (worker, walk_service_children(state, service->name, NULL)) {
         if (!worker->is_worker || worker->removing) continue;
         if (key_table_get(table, worker->name) != NULL) return "a key is both awake and asleep";
         counted.awake += 1;
         if (worker_holds_place(worker)) holders += 1;
+        if (child_awaits_restore(worker) && table->head->restore != NULL)
+            restoring += worker->rare->restore->id == table->head->restore->id;
         counted.state_bytes += stored_state_size(worker->stored);
         counted.receipt_bytes += stored_state_receipt_bytes(worker->stored);
     }
@@ -436,6 +446,8 @@ static const char *check_table(const struct state *state, const struct key_table
         totals.state_bytes != counted.state_bytes ||
         totals.receipt_bytes != counted.receipt_bytes || table->places.holders != holders)
         return "the totals of a service's keys are wrong";
+    if (table->head->restore != NULL && table->head->restore->waiting != restoring)
+        return "a restore waits for other keys than it has stopped";
     return NULL;
 }
 

@@ -80,6 +80,7 @@ GPtrArray *state_service_page(const struct state *state, const char *service, co
 struct key_totals {
     uint32_t awake, asleep;
     uint64_t state_bytes, receipt_bytes; /* of both */
+    uint64_t version_bytes;              /* likewise: see saved_files_state_bytes */
 };
 struct key_totals state_key_totals(const struct state *state, const char *service);
 /* How many sleepers of the service have a data location, files or a valid copy on the node. */

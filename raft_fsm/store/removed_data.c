@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/versions.h"
 #include <string.h>
 
 /* ------------------------------------------------------------------- tables */
@@ -88,7 +89,7 @@ static void file_table(struct state *state, struct key_table *table, const struc
 
 static bool has_files_to_keep(const struct child_record *child)
 {
-    return saved_files_has_versions(child->files) ||
+    return saved_files_count(child->files) > 0 ||
            (child->spec->saved && (child_copy_on(child) != NULL || child_has_unsaved_files(child)));
 }
 
@@ -161,8 +162,7 @@ void removed_data_update_state(struct state *state, const struct child_record *c
 {
     struct key_table *table = keeper_of(state, child);
     struct key_record *record = key_copy(key_table_get(table, child->name));
-    stored_state_unref(record->stored);
-    record->stored = stored_state_ref(child->stored);
+    key_write_state(state, record, child->stored);
     if (child->is_worker) record->wake_at_ms = sleeper_wake_at_ms(state, child->stored);
     key_table_put(table, record);
 }
@@ -306,7 +306,7 @@ void workload_discard_idle_states(struct state *state, const struct workload *wo
     struct name_cursor names = name_set_after(records, NULL);
     for (const char *name; (name = name_cursor_next(&names)) != NULL;) {
         struct key_record *record = key_copy(key_of_name(name));
-        key_discard_state(record);
+        key_discard_state(state, record, state->index);
         if (record->rare != NULL && record->rare->trial != NULL)
             g_clear_pointer(&record->rare->trial->stored, message_free);
         record->create_index = 0; /* a process that is still stopping cannot store it again */

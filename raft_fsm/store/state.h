@@ -22,8 +22,9 @@
 /* Copies of the fields of a spec that decisions need, but that most specs leave at their defaults.
  */
 struct spec_rare {
-    uint64_t memory_bytes; /* its limit; 0: none */
-    int64_t retain_ms;     /* -1: for ever */
+    uint64_t memory_bytes;            /* its limit; 0: none */
+    int64_t retain_ms;                /* -1: for ever */
+    uint64_t keep_ms, max_size_bytes; /* of saves */
     uint32_t retries, keep_runs;
     uint32_t wait_for_sleep_ms; /* of on_demand */
     uint32_t group_count;

@@ -9,7 +9,8 @@
 #include "raft_fsm/store/records.h"
 #include <string.h>
 
-static const struct spec_rare usual_rare = {.retain_ms = -1, .keep_runs = 10};
+static const struct spec_rare usual_rare = {
+    .retain_ms = -1, .keep_ms = 604800000, .max_size_bytes = 1 << 30, .keep_runs = 10};
 
 /* With room for `size` packed bytes. */
 static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
@@ -48,6 +49,8 @@ static void spec_copy_blobs(struct spec_rare *rare, const Brood__ChildSpec *mess
 static const struct spec_rare *rare_new(const Brood__ChildSpec *message)
 {
     struct spec_rare rare = {.retain_ms = message->has_retain_ms ? message->retain_ms : -1,
+                             .keep_ms = (uint64_t)spec_saves(message)->keep_ms,
+                             .max_size_bytes = spec_saves(message)->max_size_bytes,
                              .retries = message->retries,
                              .keep_runs = message->keep_runs,
                              .group_count = (uint32_t)message->n_groups,

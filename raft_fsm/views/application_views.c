@@ -9,6 +9,7 @@
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stranded_keys.h"
+#include "raft_fsm/store/versions.h"
 #include "raft_fsm/store/worker_health.h"
 #include <string.h>
 
@@ -78,6 +79,8 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
         shown->url = expose_child_url(shown->spec->expose,
                                       server_settings_proxy_url(state_settings(state).servers),
                                       shown->name, shown->on_demand ? "key" : NULL);
+    const Brood__Restore *restore = state_service_restore(state, workload->name);
+    if (restore != NULL) shown->restore = message_copy(&restore->base);
     if (shown->on_demand) shown->state = consider_sleepers(state, workload, shown->state);
     return shown;
 }

@@ -73,7 +73,8 @@ static bool is_present(const struct copy_start *start)
     if (start->directory != COPY_DIRECTORY_EMPTY) return start->directory == COPY_DIRECTORY_FILLED;
     if (record->state == COPY_STATE(IN_USE) && copy_is_trusted(record, start->boot_id)) return true;
     bool had_files = start->files->unsaved && record->state != COPY_STATE(SAVED);
-    return !had_files && record->copy->version == NULL && start->files->version == NULL;
+    return !had_files && files_version_content(record->copy->version) == 0 &&
+           files_version_content(start->files->version) == 0;
 }
 
 static enum copy_plan plan_with_token(const struct copy_start *start)
@@ -93,7 +94,8 @@ static bool adopts(const struct copy_start *start)
     const Brood__FilesAssignment *files = start->files;
     const Brood__CopyRecord *record = start->record;
     if (start->directory == COPY_DIRECTORY_MISSING) return false;
-    if (start->directory == COPY_DIRECTORY_EMPTY && files->version != NULL) return false;
+    if (start->directory == COPY_DIRECTORY_EMPTY && files_version_content(files->version) != 0)
+        return false;
     if (record == NULL) return files->adopts_directory || start->is_local;
     return files->adopts_directory && record->is_local && record->copy->files_id == files->files_id;
 }

@@ -31,6 +31,7 @@ void evaluate_child(struct evaluation *evaluation, const struct child_record *ch
 /* The child of the expected name, or the replicas of that service. */
 void evaluate_name(struct evaluation *evaluation);
 void evaluate_rollout(struct evaluation *evaluation);
+void evaluate_restore(struct evaluation *evaluation);
 void evaluate_drain(struct evaluation *evaluation);
 /* Finds `unplaced` if sleeping keys cannot wake without the node. `event` says what has happened to
  * the node, such as "is empty". */

@@ -70,6 +70,8 @@ static void evaluate(struct evaluation *evaluation)
             else evaluate_name(evaluation);
         }
         evaluation->expected = expected;
+    } else if (expected->goal == GOAL_RESTORED) {
+        evaluate_restore(evaluation);
     } else if (expected->goal == GOAL_DRAINED) {
         evaluate_drain(evaluation);
     } else if (expected->goal == GOAL_REBALANCED) {

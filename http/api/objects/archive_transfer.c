@@ -175,8 +175,8 @@ static void select_version(struct request *request)
     uint64_t number = transfer->version.number;
     transfer->files_id = saved_files_id(child->files);
     transfer->version =
-        number != 0 ? saved_files_find(child->files, number) : saved_files_newest(child->files);
-    if (transfer->version.number != 0) transfer->selected(request);
+        number != 0 ? saved_files_find(child->files, number) : saved_files_current(child->files);
+    if (transfer->version.content_id != 0) transfer->selected(request);
     else if (number != 0)
         response_problem(request, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
                          child->name, number);
@@ -214,6 +214,6 @@ void archive_transfer_load(void *data)
     struct archive_transfer *transfer = data;
     g_autoptr(GError) error = NULL;
     if (!version_archive_load(transfer->archive, transfer->source, transfer->files_id,
-                              &transfer->version, transfer->as_base, &error))
+                              transfer->version.content_id, transfer->as_base, &error))
         archive_transfer_fail(transfer, error);
 }

@@ -5,6 +5,7 @@
 
 #include "controlplane/objects/version_archive.h"
 #include "http/handling/transfer_body.h"
+#include "lib/model/saved_files.h"
 
 /* The first member of a handler's own struct. */
 struct archive_transfer {
@@ -14,7 +15,7 @@ struct archive_transfer {
     /* The stored version that is read, once archive_transfer_select has found it. */
     char *source;
     uint64_t files_id;
-    Brood__FilesVersion version;
+    struct version version;
 
     /* Private. */
     request_step *selected;

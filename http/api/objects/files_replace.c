@@ -1,4 +1,4 @@
-/* files_replace.c — makes an uploaded archive, an earlier version or another child's files the
+/* files_replace.c — makes an uploaded archive or another child's files the
  * newest version of a child. On the leader, each of them takes the same steps:
  *
  *  1. The command is tried, so that nothing is transferred in vain.
@@ -36,6 +36,7 @@
 struct replacement {
     struct archive_transfer transfer;
     Brood__ReplaceFiles *command;
+    uint64_t source_version; /* 0: the newest */
     bool may_overwrite;
     uint64_t max_bytes, body_bytes; /* of an upload: its files' limit, and what has arrived */
     Brood__FilesCopy *header;       /* of the new object */
@@ -87,22 +88,20 @@ static bool read_query(const struct request *request, struct replacement *replac
 {
     const struct target *target = &request->target;
     Brood__ReplaceFiles *command = replacement->command;
-    uint64_t number = 0;
     bool abandons_data = false;
     if (!child_name_check(request->arguments[0], "/name", fault)) return false;
-    if (!target_number(target, "version", 1, INT64_MAX, &number, fault)) return false;
+    if (!target_number(target, "version", 1, INT64_MAX, &replacement->source_version, fault))
+        return false;
     if (!target_flag(target, "replace", &replacement->may_overwrite, fault)) return false;
     if (!target_flag(target, "abandon_data", &abandons_data, fault)) return false;
     if (!read_parameters(request, command, fault)) return false;
     command->name = g_strdup(request->arguments[0]);
     if (abandons_data) MESSAGE_SET(command, abandon_data, true);
-    if (number != 0) MESSAGE_SET(command, number, number);
-    if (request_parameter(request, "from") != NULL) command->origin = ORIGIN(COPY);
-    else command->origin = number != 0 ? ORIGIN(RESTORE) : ORIGIN(UPLOAD);
-    if (command->origin == ORIGIN(RESTORE)) replacement->may_overwrite = true;
+    command->origin = request_parameter(request, "from") != NULL ? ORIGIN(COPY) : ORIGIN(UPLOAD);
+    if (command->origin == ORIGIN(UPLOAD) && replacement->source_version != 0)
+        return fault_set(fault, FAULT_INVALID, "/version", "'version' requires 'from'");
     if (command->origin == ORIGIN(UPLOAD) || !has_body(request)) return true;
-    return fault_set(fault, FAULT_INVALID, "",
-                     "a request with 'version' or 'from' must not have a body");
+    return fault_set(fault, FAULT_INVALID, "", "a request with 'from' must not have a body");
 }
 
 /* Returns request->data, or NULL after responding with a problem. */
@@ -321,14 +320,12 @@ void files_put(struct request *request)
     if (replacement == NULL) return;
     const Brood__ReplaceFiles *command = replacement->command;
     struct fault fault;
-    if (command->origin == ORIGIN(RESTORE))
-        archive_transfer_select(request, request->arguments[0], command->number, on_selected);
-    else if (command->origin == ORIGIN(COPY))
-        archive_transfer_select(request, request_parameter(request, "from"), command->number,
-                                on_selected);
+    if (command->origin == ORIGIN(COPY))
+        archive_transfer_select(request, request_parameter(request, "from"),
+                                replacement->source_version, on_selected);
     else if (!request->dry_run)
         response_problem(request, FAULT_INVALID, "",
-                         "the request needs an archive as its body, or 'version' or 'from'");
+                         "the request needs an archive as its body, or 'from'");
     else if (check_command(request, &fault)) propose(request);
     else auth_refuse(request, &fault);
 }

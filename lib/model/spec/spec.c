@@ -669,7 +669,8 @@ static bool check_files(const Brood__ChildSpec *spec, const struct json_path *at
                                     "only BROOD_DATA_DIR is saved, and not a 'state' directory: "
                                     "keep the data there, or set 'files: local'");
     if (spec->saves == NULL) return true;
-    if (!spec_is_saved(spec))
+    /* A stored state has versions too. */
+    if (!spec_is_saved(spec) && (!spec->channel || spec->saves->durable_responses))
         return json_path_refuse_key(at, "saves", fault, "'saves' requires 'files: saved'");
     struct json_path saves = json_path_key(at, "saves");
     if (!check_excluded(spec->saves, &saves, fault)) return false;

@@ -1,0 +1,209 @@
+#include "raft_fsm/store/versions.h"
+#include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/rollouts.h"
+
+/* -------------------------------------------------------------------- rules */
+
+struct version_rule version_rule_without_limits(const struct state *state)
+{
+    return (struct version_rule){.keep_ms = VERSION_KEEP_ALL,
+                                 .files_bytes = UINT64_MAX,
+                                 .state_bytes = LIMIT_VERSION_STATE_BYTES,
+                                 .date_ms = state->stamp_ms,
+                                 .steady_ms = state->steady_ms};
+}
+
+/* A spec without saved files says nothing about their space. */
+static uint64_t files_space_of(const struct spec *spec)
+{
+    return spec->saved ? spec->rare->max_size_bytes : UINT64_MAX;
+}
+
+/* The keys of a service share the servers' memory. Once their earlier states take as much as
+ * on_demand.max_state, only the keys that have more than their share give way. */
+static uint64_t state_space_of(const struct state *state, const struct workload *workload)
+{
+    const struct key_table *table = state_key_table(state, workload->name);
+    struct key_totals totals = state_key_totals(state, workload->name);
+    if (table == NULL || totals.version_bytes <= table->max_state_bytes)
+        return LIMIT_VERSION_STATE_BYTES;
+    return MIN(LIMIT_VERSION_STATE_BYTES,
+               table->max_state_bytes / MAX(totals.awake + totals.asleep, 1));
+}
+
+static struct version_rule rule_of(const struct state *state, const struct workload *workload)
+{
+    struct version_rule rule = version_rule_without_limits(state);
+    /* A recovered state may have an earlier spec, and lacks some versions. */
+    if (workload == NULL || !state_has_adopted_files(state)) return rule;
+    const struct spec *spec = workload->wanted->spec;
+    const struct change *change = state_change_in(state, LAYER_RELEASE, workload->name);
+    const struct spec *former = change != NULL && change->from != NULL ? change->from->spec : spec;
+    rule.keep_ms = MAX(spec->rare->keep_ms, former->rare->keep_ms);
+    rule.files_bytes = MAX(files_space_of(spec), files_space_of(former));
+    rule.state_bytes = state_space_of(state, workload);
+    return rule;
+}
+
+const Brood__Restore *state_service_restore(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    return table != NULL ? table->head->restore : NULL;
+}
+
+bool restore_is_running(const Brood__Restore *restore)
+{
+    return restore != NULL && (restore->after != NULL || restore->waiting > 0);
+}
+
+bool child_awaits_restore(const struct child_record *child)
+{
+    return child->rare->restore != NULL && child->rare->restore->error == NULL;
+}
+
+struct version_rule child_version_rule(const struct state *state, const struct child_record *child)
+{
+    struct version_rule rule = rule_of(state, state_workload_of(state, child));
+    if (child_awaits_restore(child)) rule.pinned = child->rare->restore->version;
+    return rule;
+}
+
+struct version_rule owner_version_rule(const struct state *state, const struct files_owner *owner)
+{
+    if (owner->child != NULL) return child_version_rule(state, owner->child);
+    const Brood__KeyTable *head = owner->table->head;
+    bool is_removed = head->kind != TABLE(SLEEPERS);
+    return rule_of(state, is_removed ? NULL : state_workload(state, head->workload));
+}
+
+/* ----------------------------------------------------------------- releases */
+
+/* The first of the consecutive entries that have the spec of the one at `at`. */
+static uint64_t first_release_with_spec(const GPtrArray *entries, guint at)
+{
+    const struct spec *spec = entry_spec(entries->pdata[at]);
+    while (at + 1 < entries->len && spec_equal(entry_spec(entries->pdata[at + 1]), spec))
+        at++;
+    return ((const struct release_entry *)entries->pdata[at])->release;
+}
+
+uint64_t workload_checkpoint_release(const struct state *state, const struct workload *workload,
+                                     uint64_t number)
+{
+    const struct application *application =
+        state_application(state, application_name(workload->name, workload->wanted->spec));
+    if (application == NULL) return 0;
+    g_autoptr(GPtrArray) entries = workload_entries(application, workload->name);
+    for (guint at = 0; at < entries->len; at++)
+        if (((const struct release_entry *)entries->pdata[at])->release <= number)
+            return first_release_with_spec(entries, at);
+    return 0;
+}
+
+uint64_t child_checkpoint_release(const struct state *state, const struct child_record *child)
+{
+    const struct workload *workload = state_workload_of(state, child);
+    uint64_t label = child_release_label(state, child).number;
+    return (workload != NULL ? workload_checkpoint_release(state, workload, label) : 0) ?: label;
+}
+
+void child_make_checkpoint(struct state *state, struct child_record *next)
+{
+    if (saved_files_count(next->files) == 0) return;
+    uint64_t release = child_checkpoint_release(state, next);
+    if (!saved_files_ran_release(next->files, release))
+        saved_files_set(&next->files, versions_checkpoint(next->files, release));
+}
+
+/* ------------------------------------------------------------------ changes */
+
+static struct saved_files *list_or_new(const struct saved_files *files, uint64_t files_id)
+{
+    return files != NULL ? saved_files_ref(files) : saved_files_new(files_id);
+}
+
+struct saved_files *child_versions_ref(const struct child_record *child)
+{
+    return list_or_new(child->files, child->create_index);
+}
+
+void child_set_versions(struct state *state, struct child_record *next, struct saved_files *files)
+{
+    files_record_change(state, next->name, next->files, files);
+    saved_files_set(&next->files, files);
+}
+
+struct saved_files *child_replace_version(const struct state *state,
+                                          const struct child_record *child,
+                                          struct version_change change, bool *is_held)
+{
+    const struct version_rule rule = child_version_rule(state, child);
+    g_autoptr(saved_files_scope) old = child_versions_ref(child);
+    change.replaced_by = change.replaced_by ?: state->index;
+    struct saved_files *files = versions_add(old, child->stored, &change, &rule);
+    g_assert(files != NULL); /* it adds no difference */
+    bool fits = versions_can_be_held(files, &rule);
+    if (is_held != NULL) *is_held = fits;
+    change.held_ms = 0;
+    if (!fits) saved_files_set(&files, versions_add(old, child->stored, &change, &rule));
+    return files;
+}
+
+void child_write_state(struct state *state, struct child_record *next,
+                       const struct stored_state *stored)
+{
+    /* The state of a surge replica is deleted with it. */
+    if (!next->removing && !next->rare->surge && !stored_state_data_equal(next->stored, stored) &&
+        !versions_absorb_state(next->files, next->stored, state->stamp_ms,
+                               child_awaits_restore(next))) {
+        const struct version_rule rule = child_version_rule(state, next);
+        g_autoptr(saved_files_scope) old = child_versions_ref(next);
+        child_set_versions(
+            state, next,
+            versions_follow_state(old, next->stored, child_checkpoint_release(state, next), &rule));
+    }
+    child_set_stored(next, stored_state_ref(stored));
+}
+
+void key_write_state(struct state *state, struct key_record *next,
+                     const struct stored_state *stored)
+{
+    g_autoptr(stored_state_scope) replaced = g_steal_pointer(&next->stored);
+    next->stored = stored_state_ref(stored);
+    if (stored_state_data_equal(replaced, stored) ||
+        versions_absorb_state(next->files, replaced, state->stamp_ms, false))
+        return;
+    const struct version_rule rule = version_rule_without_limits(state);
+    g_autoptr(saved_files_scope) old = list_or_new(next->files, next->create_index);
+    saved_files_set(&next->files, versions_follow_state(old, replaced, next->release, &rule));
+    files_record_change(state, next->name, old, next->files);
+}
+
+void child_overwrite_state(struct state *state, struct child_record *next, const char *text)
+{
+    struct stored_state *stored = stored_state_with_text(next->stored, text, state->index);
+    if (!next->removing && !next->rare->surge && !stored_state_data_equal(next->stored, stored)) {
+        struct version_change change =
+            version_change_of_state(next->files, child_checkpoint_release(state, next));
+        change.origin = text != NULL ? ORIGIN(UPLOAD) : ORIGIN(DELETION);
+        change.held_ms = VERSION_HOLD_MS;
+        child_set_versions(state, next, child_replace_version(state, next, change, NULL));
+    }
+    child_set_stored(next, stored);
+}
+
+/* It frees no object, so that reading a key can give the same result without changing the state. */
+struct saved_files *versions_after_discard(const struct state *state, const struct key_record *key,
+                                           uint64_t index)
+{
+    if (stored_state_data_equal(key->stored, NULL)) return saved_files_ref(key->files);
+    const struct version_rule rule = version_rule_without_limits(state);
+    struct version_change change = version_change_of_state(key->files, key->release);
+    change.origin = ORIGIN(DELETION);
+    change.held_ms = VERSION_HOLD_MS;
+    change.replaced_by = index;
+    g_autoptr(saved_files_scope) old = list_or_new(key->files, key->create_index);
+    return versions_add(old, key->stored, &change, &rule);
+}
