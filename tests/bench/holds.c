@@ -288,7 +288,7 @@ static void administration(void)
     submit(put_member("group", "single", false));
     submit_json("commit_saves", "{'node':'n0','saves':[{'name':'single','copy_epoch':1}]}");
     submit_json("merge_links", "{'name':'single','link':{'content_id':1}}");
-    submit_json("replace_files", "{'name':'single','origin':'restore','number':1}");
+    submit_json("restore_versions", "{'name':'single','request':{'version':1}}");
     submit_json("review_files", "{'node':'n0','copies':[{'name':'single'}]}");
     submit(child_request("single", BROOD__CHILD_REQUEST__KIND__REMOVE, NULL));
     submit(forget_data("n0", "single", true));

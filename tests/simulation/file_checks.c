@@ -9,6 +9,7 @@
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
 #include "tests/simulation/workload.h"
+#include "lib/model/chain_merges.h"
 #include <inttypes.h>
 
 enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };
@@ -443,7 +444,7 @@ static void count_save(const struct state *state, const Brood__CommitSave *save)
     struct files_owner owner;
     coverage_count(COVERED_SAVE_COMMITTED);
     if (!state_find_files(state, save->name, save->files_id, &owner)) return;
-    if (!saved_files_find(owner.files, save->after).lost) return;
+    if (!saved_files_find(owner.files, saved_files_current(owner.files).number - 1).lost) return;
     coverage_count(COVERED_LOST_VERSION_SAVED);
     if (save->parent_id != 0) world_fail("%s has saved a difference from a lost base", save->name);
 }
@@ -486,18 +487,13 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
 
 /* ---- the operator */
 
-/* Restores the oldest version, or uploads new contents. */
-static Brood__Command *replacement_new(const struct named_files *list)
+static Brood__Command *upload_new(const struct named_files *list)
 {
-    Brood__FilesVersion versions[SAVED_FILES_MAX];
-    size_t count = saved_files_list(list->files, versions);
     Brood__ReplaceFiles *replace = message_new(&brood__replace_files__descriptor);
     replace->name = g_strdup(list->name);
-    replace->origin = count > 1 ? ORIGIN(RESTORE) : ORIGIN(UPLOAD);
-    MESSAGE_SET(replace, number, versions[count - 1].number);
+    replace->origin = ORIGIN(UPLOAD);
     MESSAGE_SET(replace, files_id, saved_files_id(list->files));
-    uint64_t contents = count > 1 ? objects_contents(&versions[count - 1]) : contents_new(0);
-    MESSAGE_SET(replace, base_id, objects_put(contents));
+    MESSAGE_SET(replace, base_id, objects_put(contents_new(0)));
     MESSAGE_SET(replace, abandon_data, random_happens(RANDOM_FILES, 500));
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_REPLACE_FILES;
@@ -551,10 +547,13 @@ static void replace_some(void *data)
     if (servers_leader() == NULL) return;
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(server_state(servers_leader()), &after, SIZE_MAX);
+    for (guint i = lists->len; i-- > 0;)
+        if (saved_files_current(((const struct named_files *)lists->pdata[i])->files).content_id == 0)
+            g_ptr_array_remove_index(lists, i);
     if (lists->len == 0) return;
     EACH_POINTER (const struct named_files, list, lists)
         merge_links(list);
-    workload_submit(replacement_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL,
+    workload_submit(upload_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL,
                     NULL);
     workload_submit(loss_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
 }

@@ -449,6 +449,20 @@ Brood__Command *drop_versions(const struct state *state, const char *name)
     files->files_id = child != NULL ? child_files_id(child) : 1;
     command->drop_versions = message_new(&brood__drop_versions__descriptor);
     MESSAGE_APPEND(command->drop_versions, files, files);
+    MESSAGE_SET(command->drop_versions, disks_are_full, true);
+    return command;
+}
+
+Brood__Command *restore_versions(const char *name, const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    g_autofree char *request = g_strdup_vprintf(format, arguments);
+    va_end(arguments);
+    Brood__Command *command = command_new(BROOD__COMMAND__KIND_RESTORE_VERSIONS);
+    command->restore_versions = message_new(&brood__restore_versions__descriptor);
+    command->restore_versions->name = g_strdup(name);
+    command->restore_versions->request = message_of(&brood__restore_request__descriptor, request);
     return command;
 }
 

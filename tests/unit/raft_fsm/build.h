@@ -126,6 +126,8 @@ Brood__Command *select_store(const struct state *state, const char *url);
 /* Its object's upload began at `index`. */
 Brood__Command *put_blob(const char *sum, uint64_t index);
 Brood__Command *drop_versions(const struct state *state, const char *name);
+/* `format` yields a RestoreRequest. */
+Brood__Command *restore_versions(const char *name, const char *format, ...) G_GNUC_PRINTF(2, 3);
 Brood__Command *forget_data(const char *node, const char *name, bool force);
 Brood__Command *delete_blob(const char *sum);
 /* Gives the spec of a put_child this one artifact, and returns the command. */

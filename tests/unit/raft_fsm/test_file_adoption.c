@@ -301,7 +301,7 @@ START_TEST(a_replacement_that_began_before_the_backup_beats_the_copy_that_it_rep
     expect_key(upload, NULL);
     ck_assert_int_ne(verdict_on("n1", replaced), VERDICT(CURRENT));
     g_autoptr(child_scope) child = key();
-    ck_assert(saved_files_find(child->files, replaced->version->number).retained);
+    ck_assert(saved_files_find(child->files, replaced->version->number).held_ms != 0);
 }
 END_TEST
 

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "tests/unit/raft_fsm/service_rig.h"
+#include "lib/model/chain_merges.h"
 
 #define ON_DEMAND "'count':'on_demand'"
 #define KEY "web/a"
@@ -303,7 +304,7 @@ END_TEST
 
 START_TEST(the_version_from_before_a_release_outlasts_later_saves)
 {
-    DO(web_with(2, ON_DEMAND ",'saves':{'keep':1}"));
+    DO(web_with(2, ON_DEMAND ",'saves':{'keep_ms':0}"));
     uint64_t before = save(KEY); /* the final save of the old process */
     ck_assert_uint_eq(newest(KEY).release, 1);
     settle();
@@ -329,7 +330,7 @@ START_TEST(on_a_full_disk_the_oldest_versions_give_way_but_never_the_last_good_o
     DO(drop_versions(state, KEY));
     g_autoptr(GPtrArray) changes = state_object_changes(state, index);
     ck_assert_uint_eq(changes->len, 2);
-    ck_assert_uint_eq(((const struct object_change *)changes->pdata[1])->object_id, first);
+    ck_assert_uint_eq(((const struct object_change *)changes->pdata[0])->object_id, first);
     ck_assert(!state_object_is_referenced(state, KEY, files_id, first));
     if (_i == 2) lose_object(files_id, last);
     DO(drop_versions(state, KEY));
@@ -643,10 +644,7 @@ START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
     save(KEY);
     message_autofree Brood__Command *late = next_save(KEY);
     uint64_t restored = ++last_object;
-    Brood__Command *restore = replace_files(state, KEY, restored);
-    restore->replace_files->origin = ORIGIN(RESTORE);
-    MESSAGE_SET(restore->replace_files, number, 1);
-    DO(restore);
+    DO(replace_files(state, KEY, restored));
     ck_assert(state_child(state, KEY)->want_down);
     message_autofree Brood__FilesAssignment *stopping = assigned_files(KEY);
     ck_assert_uint_eq(stopping->copy_epoch, late->commit_saves->saves[0]->copy_epoch);
@@ -659,7 +657,7 @@ START_TEST(a_replacement_stops_the_process_fences_it_and_keeps_the_last_version)
     ck_assert_uint_gt(files->copy_epoch, stopping->copy_epoch);
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     ck_assert(files->version->number == 3 && files->version->content_id == restored);
-    ck_assert(saved_files_find(state_child(state, KEY)->files, 2).retained);
+    ck_assert(saved_files_find(state_child(state, KEY)->files, 2).held_ms != 0);
 }
 END_TEST
 

@@ -271,10 +271,14 @@ static Brood__Command *random_files_command(GRand *random, const struct state *s
     Brood__Command *command = commit_save(state, child->name, state_index(state));
     Brood__CommitSave *save = command->commit_saves->saves[0];
     save->epoch -= g_rand_int_range(random, 0, 4) == 0;
-    int kind = g_rand_int_range(random, 0, 6);
+    int kind = g_rand_int_range(random, -2, 6);
     if (kind > 2) return command;
     message_autofree Brood__Command *model = command;
-    if (kind == 0) {
+    if (kind == -2) {
+        command = restore_versions(child->name, "{'version':%d}", g_rand_int_range(random, 1, 4));
+    } else if (kind == -1) {
+        command = restore_versions(child_workload_name(child), "{'before_release':%u}", child->release ?: 1);
+    } else if (kind == 0) {
         command = replace_files(state, child->name, state_index(state));
         MESSAGE_SET(command->replace_files, abandon_data, g_rand_boolean(random));
     } else if (kind == 1) {

@@ -210,7 +210,7 @@ static const struct decision {
     {"saves.max_size_bytes", "'files':'saved'", "'files':'saved','saves':{'max_size_bytes':4096}",
      false},
     {"saves.exclude", "'files':'saved'", "'files':'saved','saves':{'exclude':['cache']}", false},
-    {"saves.keep", "'files':'saved'", "'files':'saved','saves':{'keep':1}", false},
+    {"saves.keep_ms", "'files':'saved'", "'files':'saved','saves':{'keep_ms':1}", false},
     {"saves.durable_responses", "'files':'saved','channel':true",
      "'files':'saved','channel':true,'saves':{'durable_responses':true}", true},
     {"partition", "", "'partition':'hold'", true}, /* its keeper is told at the start */
