@@ -1362,11 +1362,11 @@ paths:
       operationId: putChildFiles
       tags: ["children"]
       summary: "Replace the saved files of a child"
-      description: "Makes the archive in the body, an earlier `version`, or the files of the child `from` the newest version. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is retained. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
-      x-try-query: "version=1"
+      description: "Makes the archive in the body, or the files of the child `from` the newest version. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
+      x-try-query: "from=room/archive&version=1&replace"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
-        - {"name": "version", "in": "query", "description": "The version to restore or, with `from`, to copy", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "version", "in": "query", "description": "With `from`: the version to copy", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
         - {"name": "from", "in": "query", "description": "The child whose files are copied, which requires the right `operate`. It may have been removed with its workload. A new key also gets those of its parameters that its own service has. If `name` and `from` are on-demand services, one batch of the keys is copied", "schema": {"type": "string"}}
         - {"name": "cursor", "in": "query", "description": "For the copy of a service: the `next_cursor` of the previous batch", "schema": {"type": "string"}}
         - {"name": "replace", "in": "query", "description": "Upload or copy even if the child already has files", "schema": {"type": "boolean"}}
@@ -1400,12 +1400,53 @@ paths:
           description: "The child already has files (`exists`), its files are not saved, its latest changes cannot be saved, or it cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "410":
-          description: "The version to restore or copy is damaged"
+          description: "The version to copy is damaged"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "413":
           description: "The archive exceeds `saves.max_size`, or has too many entries"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/restore:
+    post:
+      operationId: restoreChild
+      tags: ["children"]
+      summary: "Return a child, or all keys of a service, to an earlier version"
+      description: "Restores the saved files, the stored state and the alarm (docs/reference/versions.md). Requires the right `deploy`. No sleeping key is woken. A running child is stopped, saves, and is started again. The version that is replaced is kept for at least a day. The progress of a service is also its field `restore`. A dry run responds with the plan. If-Match refers to the number of a child’s newest version."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "A child, SERVICE/KEY, or an on-demand service", "schema": {"type": "string"}, "example": "room/archive"}
+        - {"name": "wait", "in": "query", "description": "Respond once the restore has ended, and a child that was running runs again", "schema": {"type": "string", "enum": ["true", "restored"]}}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/If-Match"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/RestoreRequest"}
+            example: {"version": 1}
+      responses:
+        "200":
+          description: "The restore has ended, or this is its plan"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Restore"}}}
+        "202":
+          description: "The restore has begun"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Restore"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404":
+          description: "The name, the release or the version does not exist"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "409":
+          description: "The present data cannot be kept, the version is lost, another restore is running, or with `wait` some keys could not be restored"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/logs:
     get:
@@ -2439,7 +2480,7 @@ paths:
         - {"name": "node", "in": "query", "description": "A node that is drained", "schema": {"type": "string"}}
         - {"name": "machine", "in": "query", "description": "A machine that is removed", "schema": {"type": "string"}}
         - {"name": "server", "in": "query", "description": "A server that joins", "schema": {"type": "string"}}
-        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "erased", "reloaded", "deployed", "rolled_back", "drained", "rebalanced", "joined"]}}
+        - {"name": "wait", "in": "query", "description": "The goal. Without this parameter, the response is immediate", "schema": {"type": "string", "enum": ["true", "running", "moved", "completed", "stopped", "removed", "erased", "reloaded", "restored", "deployed", "rolled_back", "drained", "rebalanced", "joined"]}}
         - {"$ref": "#/components/parameters/timeout_ms"}
         - {"$ref": "#/components/parameters/since"}
         - {"$ref": "#/components/parameters/stale"}
@@ -5140,7 +5181,7 @@ components:
           description: "null unless the child's files are saved, or it has versions."
           required: ["versions", "error", "unsaved_on"]
           properties:
-            versions: {"type": "array", "items": {"$ref": "#/components/schemas/StoredFilesVersion"}, "description": "Newest first. Lists have only the newest one."}
+            versions: {"type": "array", "items": {"$ref": "#/components/schemas/Version"}, "description": "Newest first. Lists have only the newest one."}
             error: {"type": "string", "nullable": true, "description": "Why the last save has failed; null if it has not."}
             unsaved_on: {"type": "string", "nullable": true, "description": "The node that has the only copy of changes that could not be saved."}
           nullable: true
@@ -5700,17 +5741,16 @@ components:
     FilesVersion:
       type: "object"
       nullable: true
-      description: "One saved state of a child's BROOD_DATA_DIR."
-      required: ["number", "saved_at", "size_bytes", "release", "origin", "retained"]
+      description: "The files of a child's newest version, as nodes and objects know them."
+      required: ["number", "saved_at", "size_bytes", "release", "origin"]
       properties:
-        number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
+        number: {"type": "integer", "format": "int64", "description": "Increases whenever the files change. A change of the stored state alone does not count."}
         saved_at: {"type": "string", "format": "date-time"}
-        size_bytes: {"type": "integer", "format": "int64", "description": "The space that its files take, without their holes."}
-        release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
-        origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"], "x-default": "save"}
-        retained: {"type": "boolean", "x-default": false, "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
-        content_id: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies its files, by the id of the object in which they were first stored. The API does not show it."}
-        lost: {"type": "boolean", "nullable": true, "description": "While it was the newest version, one of its objects was found to be missing or damaged."}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The space that the files take, without their holes."}
+        release: {"type": "integer", "format": "int64", "description": "The release that wrote them."}
+        origin: {"type": "string", "enum": ["save", "upload", "copy", "restore", "deletion"], "x-default": "save"}
+        content_id: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies the files, by the id of the object in which they were first stored. 0: the directory is empty."}
+        lost: {"type": "boolean", "nullable": true, "description": "One of their objects was found to be missing or damaged."}
     Group:
       type: "object"
       required: ["name", "members", "running"]
@@ -6025,7 +6065,7 @@ components:
           description: "null unless the child's files are saved, or it has versions."
           required: ["versions", "error", "unsaved_on"]
           properties:
-            versions: {"type": "array", "items": {"$ref": "#/components/schemas/StoredFilesVersion"}, "description": "Newest first. Lists have only the newest one."}
+            versions: {"type": "array", "items": {"$ref": "#/components/schemas/Version"}, "description": "Newest first. Lists have only the newest one."}
             error: {"type": "string", "nullable": true, "description": "Why the last save has failed; null if it has not."}
             unsaved_on: {"type": "string", "nullable": true, "description": "The node that has the only copy of changes that could not be saved."}
           nullable: true
@@ -6040,7 +6080,7 @@ components:
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -6067,6 +6107,7 @@ components:
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
         url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
+        restore: {"$ref": "#/components/schemas/RestoreOrNull"}
     ListedSpec:
       type: "object"
       description: "A summary of the spec, or the whole spec if the request has `specs`."
@@ -6359,7 +6400,7 @@ components:
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused. Earlier versions of the states get as much again."}
     Outcome:
       type: "string"
       description: "`succeeded`, `not_tried`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
@@ -6611,6 +6652,55 @@ components:
       properties:
         max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "x-default": 5, "description": "The restarts allowed per period."}
         within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "x-default": 60000, "description": "The period."}
+    Restore:
+      type: "object"
+      description: "The plan or the progress of a restore. Each key is counted once, except in `total`."
+      required: ["id", "request", "total", "restored", "waiting", "unchanged", "skipped", "failed", "error", "gap_ms", "after", "version"]
+      properties:
+        id: {"type": "integer", "format": "int64", "description": "For `undo`, and for `since` in `GET /v1/outcome`. 0 in a plan."}
+        request: {"$ref": "#/components/schemas/StoredRestoreRequest"}
+        total: {"type": "integer", "format": "int64", "description": "The keys that there were when it began."}
+        restored: {"type": "integer", "format": "int64"}
+        waiting: {"type": "integer", "format": "int64", "description": "Keys whose process is stopped first, and then started again."}
+        unchanged: {"type": "integer", "format": "int64", "description": "Keys that already have that version."}
+        skipped: {"type": "integer", "format": "int64", "description": "Keys that had no data at that time, or whose data that release or restore has never had."}
+        failed: {"type": "integer", "format": "int64", "description": "Keys whose version is no longer kept, or whose present data cannot be kept."}
+        error: {"type": "string", "nullable": true, "description": "Why the first of them has failed."}
+        gap_ms: {"type": "integer", "format": "int64", "description": "With `at`: the longest period before it whose changes one of the versions may lack."}
+        after: {"type": "string", "nullable": true, "description": "The last key that has been examined; null once all have been."}
+        version: {"type": "integer", "format": "int64", "nullable": true, "description": "For a single child: the version that it gets."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+    RestoreOrNull:
+      type: "object"
+      nullable: true
+      description: "The plan or the progress of a restore. Each key is counted once, except in `total`."
+      required: ["id", "request", "total", "restored", "waiting", "unchanged", "skipped", "failed", "error", "gap_ms", "after", "version"]
+      properties:
+        id: {"type": "integer", "format": "int64", "description": "For `undo`, and for `since` in `GET /v1/outcome`. 0 in a plan."}
+        request: {"$ref": "#/components/schemas/StoredRestoreRequest"}
+        total: {"type": "integer", "format": "int64", "description": "The keys that there were when it began."}
+        restored: {"type": "integer", "format": "int64"}
+        waiting: {"type": "integer", "format": "int64", "description": "Keys whose process is stopped first, and then started again."}
+        unchanged: {"type": "integer", "format": "int64", "description": "Keys that already have that version."}
+        skipped: {"type": "integer", "format": "int64", "description": "Keys that had no data at that time, or whose data that release or restore has never had."}
+        failed: {"type": "integer", "format": "int64", "description": "Keys whose version is no longer kept, or whose present data cannot be kept."}
+        error: {"type": "string", "nullable": true, "description": "Why the first of them has failed."}
+        gap_ms: {"type": "integer", "format": "int64", "description": "With `at`: the longest period before it whose changes one of the versions may lack."}
+        after: {"type": "string", "nullable": true, "description": "The last key that has been examined; null once all have been."}
+        version: {"type": "integer", "format": "int64", "nullable": true, "description": "For a single child: the version that it gets."}
+        outcome: {"$ref": "#/components/schemas/Outcome"}
+        detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
+    RestoreRequest:
+      type: "object"
+      description: "Which version each child is to get. Exactly one of the first four fields is required."
+      additionalProperties: false
+      properties:
+        version: {"type": "integer", "format": "int64", "minimum": 1, "nullable": true, "description": "The version with this number. Not for a whole service."}
+        at: {"type": "string", "format": "date-time", "nullable": true, "description": "The newest version that was saved at or before this time."}
+        before_release: {"type": "integer", "format": "int64", "minimum": 1, "nullable": true, "description": "The checkpoint of this release."}
+        undo: {"type": "integer", "format": "int64", "minimum": 1, "nullable": true, "description": "The version that the restore with this id has replaced."}
+        abandon_data: {"type": "boolean", "x-default": false, "description": "Proceed even if the present data cannot be kept."}
     RollbackPlan:
       type: "object"
       required: ["rollout", "changed", "plan_id", "targets", "plan"]
@@ -6910,8 +7000,8 @@ components:
       additionalProperties: false
       properties:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "x-default": 10000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
-        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count."}
-        keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 32, "x-default": 5, "description": "The number of versions to keep, besides those from before releases."}
+        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count. Earlier versions get what the directory leaves of this space."}
+        keep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 7776000000, "x-default": 604800000, "description": "How far back the files and the stored state can be restored."}
         durable_responses: {"type": "boolean", "x-default": false, "description": "Holds each response until the writes before it are saved."}
         exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
     ScaleRequest:
@@ -7045,7 +7135,7 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -7072,6 +7162,7 @@ components:
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
         url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
+        restore: {"$ref": "#/components/schemas/RestoreOrNull"}
     ServiceList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -7259,19 +7350,6 @@ components:
         secret_access_key: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Responses never contain it."}
         migrating: {"type": "boolean", "nullable": true, "readOnly": true, "description": "Versions are still being moved here from the previous store."}
         abandon_data: {"type": "boolean", "nullable": true, "description": "Only in a request. Gives up the bucket that is being left, and the versions and blobs that exist only there."}
-    StoredFilesVersion:
-      type: "object"
-      description: "One saved state of a child's BROOD_DATA_DIR."
-      required: ["number", "saved_at", "size_bytes", "release", "origin", "retained", "content_id", "lost"]
-      properties:
-        number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
-        saved_at: {"type": "string", "format": "date-time"}
-        size_bytes: {"type": "integer", "format": "int64", "description": "The space that its files take, without their holes."}
-        release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
-        origin: {"type": "string", "enum": ["save", "upload", "copy", "restore"]}
-        retained: {"type": "boolean", "description": "It was the last version before a release, or before the files were replaced, and is therefore kept longer."}
-        content_id: {"type": "integer", "format": "int64", "nullable": true, "description": "Identifies its files, by the id of the object in which they were first stored. The API does not show it."}
-        lost: {"type": "boolean", "nullable": true, "description": "While it was the newest version, one of its objects was found to be missing or damaged."}
     StoredHealthCheck:
       type: "object"
       nullable: true
@@ -7380,7 +7458,7 @@ components:
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused. Earlier versions of the states get as much again."}
     StoredPace:
       type: "object"
       nullable: true
@@ -7444,6 +7522,16 @@ components:
       properties:
         max: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 10000, "description": "The restarts allowed per period."}
         within_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 2592000000, "description": "The period."}
+    StoredRestoreRequest:
+      type: "object"
+      description: "Which version each child is to get. Exactly one of the first four fields is required."
+      required: ["version", "at", "before_release", "undo", "abandon_data"]
+      properties:
+        version: {"type": "integer", "format": "int64", "minimum": 1, "nullable": true, "description": "The version with this number. Not for a whole service."}
+        at: {"type": "string", "format": "date-time", "nullable": true, "description": "The newest version that was saved at or before this time."}
+        before_release: {"type": "integer", "format": "int64", "minimum": 1, "nullable": true, "description": "The checkpoint of this release."}
+        undo: {"type": "integer", "format": "int64", "minimum": 1, "nullable": true, "description": "The version that the restore with this id has replaced."}
+        abandon_data: {"type": "boolean", "description": "Proceed even if the present data cannot be kept."}
     StoredRoutePlace:
       type: "object"
       description: "Where a child runs. Without `node` and `epoch`, it runs nowhere."
@@ -7473,11 +7561,11 @@ components:
       type: "object"
       nullable: true
       description: "How the files of a child with `files: saved` are saved."
-      required: ["interval_ms", "max_size_bytes", "keep", "durable_responses", "exclude"]
+      required: ["interval_ms", "max_size_bytes", "keep_ms", "durable_responses", "exclude"]
       properties:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
-        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count."}
-        keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 32, "description": "The number of versions to keep, besides those from before releases."}
+        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count. Earlier versions get what the directory leaves of this space."}
+        keep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 7776000000, "description": "How far back the files and the stored state can be restored."}
         durable_responses: {"type": "boolean", "description": "Holds each response until the writes before it are saved."}
         exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
     StoredSchedule:
@@ -7523,6 +7611,7 @@ components:
         forgotten_s: {"type": "integer", "format": "int64", "nullable": true, "description": "The time of the newest receipt that was forgotten, in seconds since 1970."}
         outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
         deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
+        changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
     StoredStateOrNull:
       type: "object"
       nullable: true
@@ -7538,6 +7627,7 @@ components:
         forgotten_s: {"type": "integer", "format": "int64", "nullable": true, "description": "The time of the newest receipt that was forgotten, in seconds since 1970."}
         outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
         deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
+        changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
     StoredSweep:
       type: "object"
       description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."
@@ -7744,6 +7834,23 @@ components:
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`: the epoch of its last attempt, which selects its output."}
         exit_status: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`, once it has ended: the exit code of its process, or 128 plus the number of the signal."}
         failed_child: {"type": "string", "nullable": true, "description": "A child that has failed, and whose output may explain why. A rollout lists its own in `failing`."}
+    Version:
+      type: "object"
+      description: "A child's saved files, stored state and alarm, as they were at one moment."
+      required: ["number", "saved_at", "replaced_at", "expires_at", "size_bytes", "state_bytes", "alarm_at", "release", "origin", "checkpoint_of", "replaced_by", "lost"]
+      properties:
+        number: {"type": "integer", "format": "int64", "description": "Increases with each version of the child."}
+        saved_at: {"type": "string", "format": "date-time"}
+        replaced_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the next version was made; null for the newest."}
+        expires_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `saves.keep` lets it expire. It may give way earlier if space is short."}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The space that its files take, without their holes."}
+        state_bytes: {"type": "integer", "format": "int64", "description": "The size of its stored state; 0 if it has none."}
+        alarm_at: {"type": "string", "format": "date-time", "nullable": true}
+        release: {"type": "integer", "format": "int64", "description": "The release that wrote it."}
+        origin: {"type": "string", "enum": ["save", "upload", "copy", "restore", "deletion"]}
+        checkpoint_of: {"type": "array", "items": {"type": "integer", "format": "int64"}, "description": "The releases that first started the child on this version."}
+        replaced_by: {"type": "integer", "format": "int64", "nullable": true, "description": "The id of the restore, or of another request, that has replaced it."}
+        lost: {"type": "boolean", "description": "Some of its files were found to be missing or damaged in the store."}
     Witness:
       type: "object"
       description: "A node that can vouch for the leases of others. A registration without it comes from a node that cannot."

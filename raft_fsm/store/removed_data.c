@@ -262,6 +262,7 @@ void removed_data_end_workload(struct state *state, const struct workload *workl
         g_tree_remove(state->keys->crowded, workload->name);
         g_tree_steal(state->keys->tables, workload->name);
         table->head->kind = TABLE(REMOVED_KEYS);
+        table->max_state_bytes = 0;
         table->max_running = 0;
     } else {
         table = children_table(state, workload);

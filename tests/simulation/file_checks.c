@@ -1,6 +1,7 @@
 #include "tests/simulation/file_checks.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
+#include "lib/model/chain_merges.h"
 #include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
@@ -9,7 +10,6 @@
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
 #include "tests/simulation/workload.h"
-#include "lib/model/chain_merges.h"
 #include <inttypes.h>
 
 enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };
@@ -548,13 +548,13 @@ static void replace_some(void *data)
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(server_state(servers_leader()), &after, SIZE_MAX);
     for (guint i = lists->len; i-- > 0;)
-        if (saved_files_current(((const struct named_files *)lists->pdata[i])->files).content_id == 0)
+        if (saved_files_current(((const struct named_files *)lists->pdata[i])->files).content_id ==
+            0)
             g_ptr_array_remove_index(lists, i);
     if (lists->len == 0) return;
     EACH_POINTER (const struct named_files, list, lists)
         merge_links(list);
-    workload_submit(upload_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL,
-                    NULL);
+    workload_submit(upload_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
     workload_submit(loss_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
 }
 

@@ -138,7 +138,7 @@ static void respond(const struct program *program, const struct channel_line *re
 static void change_state(struct program *program, struct counter_attempt *attempt,
                          uint64_t alarm_at_ms)
 {
-    program->version = version_add((struct version){
+    program->version = version_add((struct state_version){
         .parent = program->version, .attempt = attempt, .alarm_at_ms = alarm_at_ms});
 }
 

@@ -18,7 +18,7 @@ struct kept {
 };
 
 static struct {
-    GArray *versions;   /* struct version, by number */
+    GArray *versions;   /* struct state_version, by number */
     GArray *kept;       /* struct kept */
     GArray *removed;    /* struct kept: what must return with its name */
     GHashTable *trials; /* name → struct trial_start, of its latest assignment */
@@ -28,12 +28,12 @@ static struct {
 
 void state_checks_open(void)
 {
-    checks.versions = g_array_new(FALSE, FALSE, sizeof(struct version));
+    checks.versions = g_array_new(FALSE, FALSE, sizeof(struct state_version));
     checks.kept = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.removed = g_array_new(FALSE, FALSE, sizeof(struct kept));
     checks.trials = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     checks.era = checks.first_of_era = 0;
-    version_add((struct version){.is_committed = true});
+    version_add((struct state_version){.is_committed = true});
 }
 
 void state_checks_close(void)
@@ -44,16 +44,16 @@ void state_checks_close(void)
     g_hash_table_unref(checks.trials);
 }
 
-unsigned version_add(struct version version)
+unsigned version_add(struct state_version version)
 {
     g_array_append_val(checks.versions, version);
     return checks.versions->len - 1;
 }
 
-struct version *version_get(unsigned number)
+struct state_version *version_get(unsigned number)
 {
     g_assert(number < checks.versions->len);
-    return &g_array_index(checks.versions, struct version, number);
+    return &g_array_index(checks.versions, struct state_version, number);
 }
 
 static struct kept *find_kept(const char *name)
@@ -112,7 +112,7 @@ static void follow_discard(const struct state *state, const struct child_record 
     if (start == NULL) return;
     coverage_count(COVERED_STATE_DISCARDED);
     for (; kept->version > start->version; kept->version = version_get(kept->version)->parent) {
-        struct version *version = version_get(kept->version);
+        struct state_version *version = version_get(kept->version);
         if (version->attempt != NULL) world_fail("an addition to %s is discarded", kept->name);
         version->is_discarded = true;
     }
@@ -156,7 +156,7 @@ static unsigned version_that_set_alarm(unsigned number)
 
 static void commit_version(const struct kept *kept, unsigned number)
 {
-    struct version *version = version_get(number);
+    struct state_version *version = version_get(number);
     if (version->is_committed && checks.era > 0) return;
     version->is_committed = true;
     if (version->attempt == NULL) return;

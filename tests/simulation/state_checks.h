@@ -33,7 +33,7 @@ struct counter_attempt {
     bool is_committed, is_refused;
 };
 
-struct version {
+struct state_version {
     unsigned parent;
     struct counter_attempt *attempt; /* that has led to it, borrowed; or NULL */
     uint64_t alarm_at_ms;
@@ -53,9 +53,9 @@ void state_checks_open(void);
 void state_checks_close(void);
 
 /* Returns the number of the new version, which is greater than all earlier ones. */
-unsigned version_add(struct version version);
+unsigned version_add(struct state_version version);
 /* Borrowed until the next version_add. */
-struct version *version_get(unsigned number);
+struct state_version *version_get(unsigned number);
 /* The last committed version of the name, or 0. */
 unsigned version_committed(const char *name);
 

@@ -346,7 +346,7 @@ static char *draw_placement(const char *name, const char *application)
     if (name_hash / 1009 % 4 == 1 && !world_has_state_paths()) files = "saved";
     g_string_append_printf(
         text, "\"files\":\"%s\",%s\"placement\":{", files,
-        g_str_equal(files, "saved") ? "\"saves\":{\"interval_ms\":3000,\"keep\":2}," : "");
+        g_str_equal(files, "saved") ? "\"saves\":{\"interval_ms\":3000,\"keep_ms\":20000}," : "");
     if (may_wait && name_hash / 401 % 3 == 0 && number > 0)
         g_string_append_printf(text, "\"same_node_as\":\"web-%u\"",
                                (unsigned)random_below(RANDOM_WORKLOAD, MIN(number, 3)));

@@ -1,12 +1,12 @@
 /* Saved files: which saves are committed, where a child may start, and what a removal keeps. */
 #include "lib/base/message.h"
+#include "lib/model/chain_merges.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/commands/files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "tests/unit/raft_fsm/service_rig.h"
-#include "lib/model/chain_merges.h"
 
 #define ON_DEMAND "'count':'on_demand'"
 #define KEY "web/a"

@@ -277,7 +277,8 @@ static Brood__Command *random_files_command(GRand *random, const struct state *s
     if (kind == -2) {
         command = restore_versions(child->name, "{'version':%d}", g_rand_int_range(random, 1, 4));
     } else if (kind == -1) {
-        command = restore_versions(child_workload_name(child), "{'before_release':%u}", child->release ?: 1);
+        command = restore_versions(child_workload_name(child), "{'before_release':%u}",
+                                   child->release ?: 1);
     } else if (kind == 0) {
         command = replace_files(state, child->name, state_index(state));
         MESSAGE_SET(command->replace_files, abandon_data, g_rand_boolean(random));

@@ -25,8 +25,8 @@ static struct version_rule rule_at(uint64_t elapsed_ms)
 
 /* Adds a version whose link has `bytes`, and is a difference from the newest one if there is one.
  */
-static void save_under(struct saved_files **files, const struct stored_state *stored, uint64_t bytes,
-                       const struct version_rule *rule)
+static void save_under(struct saved_files **files, const struct stored_state *stored,
+                       uint64_t bytes, const struct version_rule *rule)
 {
     const Brood__FilesVersion newest = saved_files_newest(*files);
     Brood__ChainLink own = BROOD__CHAIN_LINK__INIT, *link = &own;
@@ -34,8 +34,12 @@ static void save_under(struct saved_files **files, const struct stored_state *st
     own.parent_id = newest.content_id;
     own.whole_bytes = WHOLE_BYTES;
     own.bytes = own.parent_id != 0 ? bytes : WHOLE_BYTES;
-    const struct version_change change = {.release = 3, .files_number = newest.number + 1, .content_id = own.content_id,
-                                          .size_bytes = WHOLE_BYTES, .links = &link, .link_count = 1};
+    const struct version_change change = {.release = 3,
+                                          .files_number = newest.number + 1,
+                                          .content_id = own.content_id,
+                                          .size_bytes = WHOLE_BYTES,
+                                          .links = &link,
+                                          .link_count = 1};
     struct saved_files *next = versions_add(*files, stored, &change, rule);
     if (next != NULL) saved_files_set(files, next);
 }
@@ -134,10 +138,12 @@ static const struct moment *moment_at(const struct key *key, uint64_t at_ms)
     return NULL;
 }
 
-static bool has_data_of(const struct key *key, const struct version *version, const struct moment *moment)
+static bool has_data_of(const struct key *key, const struct version *version,
+                        const struct moment *moment)
 {
-    g_autofree char *text = version->replaced_at != 0 ? saved_files_state(key->files, version->number)
-                                                      : g_strdup(stored_state_text(key->stored));
+    g_autofree char *text = version->replaced_at != 0
+                                ? saved_files_state(key->files, version->number)
+                                : g_strdup(stored_state_text(key->stored));
     return version->content_id == moment->content_id && version->alarm_at == moment->alarm_at &&
            g_strcmp0(text, moment->text) == 0;
 }
@@ -165,11 +171,13 @@ static void check_promise(const struct key *key, uint64_t mark_ms, uint64_t peri
 START_TEST(every_moment_of_the_last_week_has_the_version_that_the_rule_promises)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
-    struct key key = {saved_files_new(7), .moments = g_array_new(FALSE, FALSE, sizeof(struct moment))};
+    struct key key = {saved_files_new(7),
+                      .moments = g_array_new(FALSE, FALSE, sizeof(struct moment))};
     g_array_set_clear_func(key.moments, moment_clear);
     for (int step = 0; step < 1500; step++) {
         /* From a millisecond to three days, so that it has bursts and long sleeps. */
-        key.now_ms += 1 + (g_rand_int(random) >> g_rand_int_range(random, step % 20 == 0 ? 4 : 10, 32));
+        key.now_ms +=
+            1 + (g_rand_int(random) >> g_rand_int_range(random, step % 20 == 0 ? 4 : 10, 32));
         const struct version_rule rule = rule_at(key.now_ms);
         int action = g_rand_int_range(random, 0, 20);
         if (action < 9) save_under(&key.files, key.stored, 8192, &rule);
@@ -200,8 +208,10 @@ static void print_versions(const char *title, const struct saved_files *files, u
     uint64_t bytes = 0;
     EACH_ELEMENT (const Brood__ChainLink, link, links)
         bytes += link->bytes;
-    printf("%s: %u versions, %u objects, %.2f times the directory, %zu bytes of memory. Ages in minutes:", title,
-           versions->len, links->len, (double)bytes / WHOLE_BYTES, saved_files_bytes(files).len);
+    printf("%s: %u versions, %u objects, %.2f times the directory, %zu bytes of memory. Ages in "
+           "minutes:",
+           title, versions->len, links->len, (double)bytes / WHOLE_BYTES,
+           saved_files_bytes(files).len);
     EACH_ELEMENT (const struct version, version, versions)
         printf(" %.0f", (double)(START_MS + now_ms - version->saved_at) / MINUTE_MS);
     printf("\n");
@@ -283,8 +293,13 @@ static void replace_held(struct saved_files **files, const struct version_rule *
     uint64_t number = saved_files_newest(*files).number;
     own.content_id = own.object_id = (5001000 + number * 1000) << 16;
     own.bytes = own.whole_bytes = WHOLE_BYTES;
-    const struct version_change change = {.origin = ORIGIN(UPLOAD), .files_number = number + 1, .content_id = own.content_id,
-                                          .links = &link, .link_count = 1, .held_ms = VERSION_HOLD_MS, .replaced_by = 9};
+    const struct version_change change = {.origin = ORIGIN(UPLOAD),
+                                          .files_number = number + 1,
+                                          .content_id = own.content_id,
+                                          .links = &link,
+                                          .link_count = 1,
+                                          .held_ms = VERSION_HOLD_MS,
+                                          .replaced_by = 9};
     saved_files_set(files, versions_add(*files, NULL, &change, rule));
 }
 
@@ -353,7 +368,7 @@ START_TEST(damaged_bytes_are_refused_or_yield_a_usable_list)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed(1);
     g_autoptr(saved_files_scope) files = saved_files_new(7);
-    struct key key = {g_steal_pointer(&files)};
+    struct key key = {.files = g_steal_pointer(&files)};
     for (; key.now_ms < 9 * INTERVAL_MS; key.now_ms += INTERVAL_MS) {
         const struct version_rule rule = rule_at(key.now_ms);
         save_under(&key.files, key.stored, 8192, &rule);
@@ -411,19 +426,21 @@ START_TEST(a_merge_leaves_alone_what_another_is_reading)
     g_autoptr(saved_files_scope) files = saved_files_new(7);
     for (uint64_t number = 1; number <= 300; number++)
         add_link(&files, number, 1, 100000);
-    Brood__ChainLink base = saved_files_plan_merge(files,
-                                                   (struct merge_bounds){.max_bytes = UINT64_MAX, .space_bytes = UINT64_MAX}),
+    Brood__ChainLink base = saved_files_plan_merge(
+                         files,
+                         (struct merge_bounds){.max_bytes = UINT64_MAX, .space_bytes = UINT64_MAX}),
                      *link = &base;
     ck_assert(base.content_id == saved_files_newest(files).content_id && base.parent_id == 0);
     ck_assert_uint_eq(
-        saved_files_plan_merge(
-            files, (struct merge_bounds){base.content_id, UINT64_MAX, UINT64_MAX, UINT64_MAX, false})
+        saved_files_plan_merge(files, (struct merge_bounds){base.content_id, UINT64_MAX, UINT64_MAX,
+                                                            UINT64_MAX, false})
             .content_id,
         0);
     for (uint64_t number = 301; number <= 400; number++)
         add_link(&files, number, 1, 100000);
     Brood__ChainLink later = saved_files_plan_merge(
-                         files, (struct merge_bounds){base.content_id, 0, UINT64_MAX, UINT64_MAX, false}),
+                         files,
+                         (struct merge_bounds){base.content_id, 0, UINT64_MAX, UINT64_MAX, false}),
                      *other = &later;
     ck_assert(later.content_id != 0 && later.parent_id >= base.content_id);
     saved_files_set(&files, saved_files_relink(files, &other, 1));
@@ -474,8 +491,10 @@ Suite *saved_files_suite(void)
     Suite *suite = suite_create("saved_files");
     TCase *tests = tcase_create("saved_files");
     tcase_set_timeout(tests, 120);
-    tcase_add_loop_test(tests, every_moment_of_the_last_week_has_the_version_that_the_rule_promises, 0, 4);
-    tcase_add_test(tests, a_key_that_is_used_for_an_hour_a_day_has_a_version_of_each_day_of_the_last_week);
+    tcase_add_loop_test(tests, every_moment_of_the_last_week_has_the_version_that_the_rule_promises,
+                        0, 4);
+    tcase_add_test(tests,
+                   a_key_that_is_used_for_an_hour_a_day_has_a_version_of_each_day_of_the_last_week);
     tcase_add_test(tests, a_key_that_always_writes_has_a_bounded_number_of_versions);
     tcase_add_test(tests, a_version_ages_from_its_replacement_and_in_steady_time);
     tcase_add_test(tests, the_oldest_versions_give_way_but_not_those_that_are_held);
