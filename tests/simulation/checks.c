@@ -22,6 +22,7 @@
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
 #include "tests/simulation/workload.h"
+#include "tests/simulation/version_checks.h"
 #include <raft.h>
 #include <string.h>
 
@@ -64,6 +65,7 @@ void checks_open(const struct checks_options *options)
     state_checks_open();
     key_checks_open();
     file_checks_open();
+    version_checks_open();
     scheduled_jobs_open();
     checks.live = g_ptr_array_new();
     checks.histories = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
@@ -86,6 +88,7 @@ void checks_close(void)
     state_checks_close();
     key_checks_close();
     file_checks_close();
+    version_checks_close();
     scheduled_jobs_close();
 }
 
@@ -410,6 +413,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     lease_checks_applied(state, command, result);
     state_checks_applied(state, command, result);
     key_checks_applied(state, command);
+    version_checks_applied(state, command, result);
     file_checks_applied(state, command, result);
     state_checks_follow_trials(state);
     rollout_checks_applied(state, command);

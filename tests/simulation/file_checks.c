@@ -10,6 +10,7 @@
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
 #include "tests/simulation/workload.h"
+#include "tests/simulation/version_checks.h"
 #include <inttypes.h>
 
 enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };
@@ -343,8 +344,7 @@ static void abandon(const char *name)
 }
 
 /* Unless an operator has asked for it, only the end of a trial returns to an earlier version. */
-static void follow_restore(const struct state *state, const Brood__Command *command,
-                           const struct named_files *list)
+static void follow_restore(const struct state *state, const struct named_files *list)
 {
     struct promise *promise = promise_of(list->name);
     Brood__FilesVersion newest = saved_files_newest(list->files);
@@ -354,7 +354,10 @@ static void follow_restore(const struct state *state, const Brood__Command *comm
         return;
     promise->restored = newest.number;
     promise->restored_files_id = files_id;
-    if (command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES) return;
+    if (version_checks_is_requested(list->files)) {
+        abandon(list->name);
+        return;
+    }
     g_autoptr(child_scope) child = state_child_or_sleeper(state, list->name);
     const struct trial_start *start = child != NULL ? state_checks_discarded(state, child) : NULL;
     if (start == NULL) return;
@@ -364,12 +367,12 @@ static void follow_restore(const struct state *state, const Brood__Command *comm
     abandon(list->name);
 }
 
-static void follow_restores(const struct state *state, const Brood__Command *command)
+static void follow_restores(const struct state *state)
 {
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
     EACH_POINTER (const struct named_files, list, lists)
-        follow_restore(state, command, list);
+        follow_restore(state, list);
 }
 
 /* Gives the last object of the child's new version its header. */
@@ -482,7 +485,7 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         break;
     default: break;
     }
-    follow_restores(state, command);
+    follow_restores(state);
 }
 
 /* ---- the operator */

@@ -15,6 +15,7 @@
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
+#include "tests/simulation/version_checks.h"
 #include <string.h>
 
 #define POLL_INTERVAL SECOND /* the interval of checking whether all has settled */
@@ -270,6 +271,7 @@ struct run_result run_seed(const struct run_options *options)
     if (options->seed % 7 == 3 && !setting.faults.gentle) delay_other_nodes(&setting);
     workload_begin();
     file_checks_begin_replacements(setting.faults.until);
+    version_checks_begin_restores(setting.faults.until);
     if (!setting.faults.gentle) copy_jobs_begin_failures(setting.faults.until);
     /* key_checks.c expects that no change of a parameter is lost. */
     bool is_crowded =

@@ -164,15 +164,15 @@ static GPtrArray *find_keys(const struct request *request, const struct state *s
 /* Returns false after responding with a problem. */
 static bool read_query(struct request *request, char **query)
 {
-    static const char *const parameters[] = {"version", "parameters", "wait"};
-    static const char *const headers[] = {"If-Match", "If-None-Match", "Idempotency-Key"};
-    EACH_IN (const char *const, name, parameters, G_N_ELEMENTS(parameters)) {
+    const char *parameters[] = {"version", "parameters", "wait"};
+    const char *headers[] = {"If-Match", "If-None-Match", "Idempotency-Key"};
+    EACH_IN (const char *, name, parameters, G_N_ELEMENTS(parameters)) {
         g_autofree char *field = g_strconcat("/", *name, NULL);
         if (request_parameter(request, *name) != NULL)
             return response_problem(request, FAULT_INVALID, field,
                                     "'%s' applies only to a single child or key", *name);
     }
-    EACH_IN (const char *const, name, headers, G_N_ELEMENTS(headers))
+    EACH_IN (const char *, name, headers, G_N_ELEMENTS(headers))
         if (request_header(request, *name) != NULL)
             return response_problem(request, FAULT_INVALID, "",
                                     "%s applies only to a single child or key", *name);

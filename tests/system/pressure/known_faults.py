@@ -171,12 +171,6 @@ def removed_key_is_erased_without_purge(setting, removal):
     return True
 
 
-@known_fault({RETENTION}, "newest files are gone", Setting(SITE, keep=2), BrowseVersions(6))
-def trying_earlier_versions_deletes_the_newest(setting, browsing):
-    """Only the last three versions that a restore has replaced are kept."""
-    return browsing.restores > 3
-
-
 @known_fault({RETENTION}, "rollback exits with 4", Setting(SITE), Rollback(25))
 def commits_without_changes_erase_the_way_back(setting, rollback):
     """Each is a release, and displaces an earlier one."""

@@ -23,7 +23,7 @@ class Setting(typing.NamedTuple):
     pids: int | None = None
     output_rate: int | None = None
     max_size: int | None = None
-    keep: int | None = None
+    keep: str | None = None
     durable_responses: bool | None = None
     # Of a room. The outboxes count towards it, and have no setting of their own.
     max_state: int | None = None
@@ -76,7 +76,7 @@ CHOICES_OF_KIND = {
         "pids": (None, 24),
         "output_rate": (None, 64 * KIB),
         "max_size": (None, None, 2 * MIB),
-        "keep": (None, None, 2),
+        "keep": (None, None, "1h"),
         "durable_responses": (None, True),
     },
     ROOM: {"max_state": (None, None, None, 48 * KIB)},

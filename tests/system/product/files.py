@@ -20,6 +20,10 @@ def path_of(target):
     return child_path(str(target)).removeprefix("/v1/") + "/files"
 
 
+def restore_path(target):
+    return path_of(target).removesuffix("/files") + "/restore?wait"
+
+
 class FilesDriver(Driver):
     # ------------------------------------------------------------ observations
 
@@ -75,7 +79,24 @@ class FilesDriver(Driver):
         number = numbers[int(share * len(numbers))]
         self.users.replace_notes(target, self.saved_notes(target, number))
         arguments = ["child", "files", "restore", str(target), str(number)]
-        return self.send(arguments, "PUT", f"{path_of(target)}?version={number}&wait")
+        return self.send(arguments, "POST", restore_path(target), {"version": number})
+
+    def restore_to_now_and_undo(self, target):
+        """The key loses the notes of the meantime with the first restore, and gets them back."""
+        self.await_save(target)
+        (newest, *_) = self.get(path_of(target).removesuffix("/files"))["files"]["versions"]
+        earlier = self.saved_notes(target)
+        self.write_notes(target, 2)
+        self.await_save(target)
+        later = self.saved_notes(target)
+        restore = ["child", "files", "restore", str(target), "--output=json"]
+        body = {"at": newest["saved_at"]}
+        self.users.replace_notes(target, earlier)
+        reply = self.send([*restore, f"--to={body['at']}"], "POST", restore_path(target), body)
+        assert reply.has_succeeded and self.saved_notes(target) == earlier, reply
+        body = {"undo": reply.body["id"]}
+        self.users.replace_notes(target, later)
+        return self.send([*restore, f"--undo={body['undo']}"], "POST", restore_path(target), body)
 
     def copy_key(self, source, target):
         self.await_save(source)

@@ -280,6 +280,14 @@ static Brood__Command *random_replace_files(const struct draw *draw)
     return replace_files(draw->state, name, state_index(draw->state));
 }
 
+static Brood__Command *random_restore(const struct draw *draw)
+{
+    const char *service = NULL;
+    EACH_SERVICE (each, draw->state, NULL)
+        if (one_in(draw, 2)) find_on_demand(each, &service);
+    return restore_versions(service ?: any_name(draw), "{'undo':1}");
+}
+
 static Brood__Command *random_put_blob(const struct draw *draw)
 {
     g_autofree char *sum = g_strnfill(64, one_in(draw, 2) ? 'a' : 'b');
@@ -326,6 +334,7 @@ static const struct {
     {KIND(WORKLOAD_REQUEST), 8, random_service_request},
     {KIND(KEY_REQUEST), 2, random_key_request},
     {KIND(REPLACE_FILES), 2, random_replace_files},
+    {KIND(RESTORE_VERSIONS), 1, random_restore},
     {KIND(ROLLOUT_REQUEST), 6, random_rollout_request},
     {KIND(PUT_SUPERVISOR), 1, random_put_supervisor},
     {KIND(DELETE_SUPERVISOR), 1, random_delete_supervisor},

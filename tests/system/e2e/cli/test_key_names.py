@@ -47,7 +47,7 @@ WORKS = {
     "child files get": ("{} {file}", "{}: files downloaded", "{}: files downloaded", None),
     "child files ls": ("{}", "VERSION", "VERSION", None),
     "child files put": ("{} {file} --replace", "{}: files stored", "{}: files stored", None),
-    "child files restore": ("{} {version}", "{}: files stored", "{}: files stored", None),
+    "child files restore": ("{} {version}", "{}: ", "{}: ", None),
     "child move": ("{}", "{}: running", REFUSED, None),
     "child send": ("{} null --timeout 60s", "{}: sent", "{}: sent", AWAKE),
     "child signal": ("{} HUP", "{}: SIGHUP sent", REFUSED, None),

@@ -298,7 +298,7 @@ def test_a_backup_replaces_a_bucket_that_is_lost_for_good(cluster):
 @pytest.mark.timeout(120)
 @NO_NODES
 def test_a_backup_is_complete_while_saves_release_its_objects(cluster):
-    saver = new_saver(cluster, keep=1)
+    saver = new_saver(cluster, keep="0s")
     held = saver.object_name(saver.commit(b"first")["content_id"])
     index = cluster.get("/v1/cluster/snapshot?holder=7").index
     pin = f"/v1/cluster/snapshot/pin?holder=7&snapshot_index={index}&duration_ms="
@@ -337,10 +337,10 @@ def test_a_backup_is_complete_while_saves_release_its_objects(cluster):
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=HOURLY)
 def test_an_abandoned_backup_pins_only_its_own_objects_and_not_for_long(cluster):
-    saver, server = new_saver(cluster, keep=2), cluster.server(1)
+    saver, server = new_saver(cluster), cluster.server(1)
     _, pinned = (saver.object_name(saver.commit(b"x")["content_id"]) for _ in range(2))
     index = cluster.get("/v1/cluster/snapshot?holder=7").index
-    saver = new_saver(cluster, keep=1)
+    saver = new_saver(cluster, keep="0s")
     kept = [saver.object_name(saver.commit(b"x")["content_id"]) for _ in range(4)][-1:]
     pin = f"/v1/cluster/snapshot/pin?holder=7&snapshot_index={index}&duration_ms="
 

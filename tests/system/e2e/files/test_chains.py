@@ -85,7 +85,7 @@ def download(cluster, name):
 
 def test_saves_hold_only_the_changes_and_are_merged_without_the_node(cluster):
     name, count = KEYS[0], 120
-    deploy(cluster, saves=DURABLE | {"keep": 1})
+    deploy(cluster, saves=DURABLE | {"keep": "0s"})
     only_on(cluster, "n1")
     call(cluster, name, "head -c 3000000 /dev/urandom >photo")
     before = {each: metric(cluster, "n1", each) for each in ("saved_bytes_total", "freezes_total")}
@@ -105,7 +105,7 @@ def test_saves_hold_only_the_changes_and_are_merged_without_the_node(cluster):
 
 def test_a_save_that_rewrites_everything_needs_no_earlier_one(cluster):
     name, server = KEYS[0], cluster.server(1)
-    deploy(cluster, saves=DURABLE | {"keep": 1})
+    deploy(cluster, saves=DURABLE | {"keep": "0s"})
     for old, new in ("-a", "ab"):
         call(cluster, name, f"rm -f ./{old}; head -c 200000 /dev/urandom >{new}")
     wait_until("one object is left", lambda: len(objects_on(server)) == 1)
@@ -186,7 +186,7 @@ def test_a_server_that_has_missed_bundles_copies_their_objects(cluster):
 @BOTH_STORES
 def test_a_recovery_finds_the_chains_in_the_backup_and_the_bucket(cluster, uses_bucket):
     with store(cluster, uses_bucket):
-        deploy(cluster, saves=DURABLE | {"keep": 2})
+        deploy(cluster, saves=DURABLE | {"keep": "0s"})
         only_on(cluster, "n1")
         append_together(cluster, 10)
         backup = back_up(cluster)

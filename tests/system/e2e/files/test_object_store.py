@@ -42,7 +42,7 @@ DISKS = {"url": ""}
 LARGE = b"the plaintext " + os.urandom(1_200_000)
 
 
-def new_saver(cluster, name="notes", keep=5):
+def new_saver(cluster, name="notes", keep="7d"):
     if not cluster.nodes():
         node = {"id": "5d0c2f5e", "boot_id": "1", "address": "127.0.0.1", "http": "127.0.0.1:1"}
         cluster.api("PUT", "/v1/agents/n1", node | {"containment": "cgroup", "spec_level": 1})
@@ -81,7 +81,7 @@ def wait_no_problem(cluster, code):
 
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=FLAGS)
 def test_a_save_is_encrypted_on_a_majority_and_only_its_node_reads_it(cluster):
-    saver = new_saver(cluster, keep=2)
+    saver = new_saver(cluster, keep="0s")
     slow, other = followers(cluster)
     # A follower learns the leader's address from the log. An agent's request does not wait for it.
     wait_until("it redirects", lambda: saver.save(b"x", server=other.number).status == 307)
@@ -327,7 +327,7 @@ def test_orphans_are_collected_but_not_uploads_in_progress_or_objects_of_the_fut
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=EAGER)
 @pytest.mark.parametrize("kind", KINDS)
 def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluster, kind):
-    saver, contents = new_saver(cluster, keep=32), {}
+    saver, contents = new_saver(cluster), {}
 
     def move(settings):
         change_store(cluster, settings)
@@ -366,7 +366,7 @@ def test_versions_move_between_the_disks_and_buckets_while_saves_continue(cluste
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=0, server_flags=EAGER)
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_bucket_is_collected_beyond_its_first_page(cluster, kind):
-    saver = new_saver(cluster, keep=1)
+    saver = new_saver(cluster, keep="0s")
     with kind(cluster) as s3:
         s3.select()
         released = saver.commit(b"first")["content_id"]

@@ -97,7 +97,7 @@ def objects_of(cluster, name):
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes(cluster, tmp_path):
-    deploy(cluster, saves={"interval": "1d", "keep": 2})
+    deploy(cluster, saves={"interval": "1d", "keep": "0s"})
     upload, result = tmp_path / "site.tar.gz", tmp_path / "result.tar.zst"
     # Not in the order of a base, which a later difference has to cope with.
     padding = {"z/padding": random.Random(1).randbytes(200000)}
@@ -112,7 +112,7 @@ def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes
     check(cluster, DONE, "child", "files", "get", "wiki/ann", str(result))
     assert unpack(result.read_bytes()) == padding | {"page": b"two"}
 
-    # The save before the restore may displace the version that is restored.
+    # The save before the restore must not displace the version that is restored.
     page_of(cluster, "wiki/ann").write_text("three")
     epoch = cluster.child("wiki/ann")["epoch"]
     check(cluster, DONE, "child", "files", "restore", "wiki/ann", "2")
@@ -121,7 +121,7 @@ def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes
     wait_found(cluster, "wiki/ann", "two")
     listed = json.loads(cluster.run("child", "files", "ls", "wiki/ann", "-o", "json").stdout)
     restored, replaced, *_ = listed["versions"]
-    assert (restored["origin"], replaced["retained"]) == ("restore", True)
+    assert restored["origin"] == "restore" and replaced["replaced_by"]
     assert download(cluster, "wiki/ann", f"version={replaced['number']}")["page"] == b"three"
 
     page_of(cluster, "wiki/ann").write_text("four")
@@ -248,7 +248,7 @@ def test_a_restore_is_the_remedy_for_a_damaged_version(cluster):
     cluster.api("POST", child_path("wiki/ann") + "/start")
     wait_until("it cannot start", lambda: cluster.child("wiki/ann")["failure"] == "data_missing")
     assert "version 2" in cluster.api("GET", child_path("wiki/ann") + "/files", None, 410)["detail"]
-    put(cluster, "wiki/ann", "version=2", None, 410)
+    put(cluster, "wiki/bob", "from=wiki/ann&version=2", None, 410)
     check(cluster, DONE, "child", "files", "restore", "wiki/ann", "1")
     check(cluster, DONE, "start", "wiki/ann")
     wait_found(cluster, "wiki/ann", "one")
@@ -309,7 +309,7 @@ def traces(cluster, name, text):
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_files_outlast_a_release_and_a_removal_until_that_cannot_be_undone(cluster):
-    saves = {"interval": "1d", "keep": 1}
+    saves = {"interval": "1d", "keep": "0s"}
     deploy(cluster, saves=saves)
     put(cluster, "wiki/ann", "", archive({"page": b"page 0"}))
     check(cluster, DONE, "start", "wiki/ann")
@@ -320,7 +320,7 @@ def test_files_outlast_a_release_and_a_removal_until_that_cannot_be_undone(clust
         page_of(cluster, "wiki/ann").write_text(text)
         assert download(cluster, "wiki/ann") == {"page": text.encode()}
     _, before = versions(cluster, "wiki/ann")
-    assert before["retained"]
+    assert before["checkpoint_of"] == [2]
     assert download(cluster, "wiki/ann", f"version={before['number']}") == {
         "page": b"page of release 1"
     }

@@ -69,7 +69,7 @@ ALLOWED = {
     "POST nodes/{name}/drain, POST rebalance",
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
-        DELETE applications/{name}, PUT children/{name}/files,
+        DELETE applications/{name}, PUT children/{name}/files, POST children/{name}/restore,
         PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST rollouts/{id}/pause, POST rollouts/{id}/resume, POST rollouts/{id}/abort,

@@ -18,9 +18,14 @@ def new_key(model, dice):
 @operation(Kind.KEYS, "child files ls", "child files restore")
 def restore_a_version(model, dice):
     target = dice.choice(QUICKLY_SAVED)
-    outcomes = ("stored", "succeeded")  # the second if the key is awake, and so is restarted
-    yield Step(call("restore_version", target, dice.random()), outcomes, avoids=[str(target)])
+    yield Step(call("restore_version", target, dice.random()), avoids=[str(target)])
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
+
+
+@operation(Kind.ALONE, "child files restore")
+def restore_to_a_time_and_undo_that(model, dice):
+    target = Target(LEDGERS, "busy")
+    yield Step(call("restore_to_now_and_undo", target), avoids=[str(target)])
 
 
 @operation(Kind.KEYS, "child files cp")
