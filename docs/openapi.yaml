@@ -1363,7 +1363,7 @@ paths:
       tags: ["children"]
       summary: "Replace the saved files of a child"
       description: "Makes the archive in the body, or the files of the child `from` the newest version. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
-      x-try-query: "from=room/archive&version=1&replace"
+      x-try-query: "from=room/archive&replace"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
         - {"name": "version", "in": "query", "description": "With `from`: the version to copy", "schema": {"type": "integer", "format": "int64", "minimum": 1}}

@@ -10,10 +10,14 @@
 
 static bool check_request(const Brood__RestoreRequest *request, struct fault *fault)
 {
+    const char *zero = request->has_version && request->version == 0                 ? "/version"
+                       : request->has_before_release && request->before_release == 0 ? "/before_release"
+                       : request->has_undo && request->undo == 0                     ? "/undo"
+                                                                                     : NULL;
+    if (zero != NULL) return fault_set(fault, FAULT_INVALID, zero, "'%s' must be at least 1", zero + 1);
     int count = !!request->has_version + !!request->has_at + !!request->has_before_release +
                 !!request->has_undo;
-    bool is_zero = request->version + request->at + request->before_release + request->undo == 0;
-    if (count == 1 && !is_zero) return true;
+    if (count == 1) return true;
     return fault_set(fault, FAULT_INVALID, "",
                      "exactly one of 'version', 'at', 'before_release' and 'undo' is required");
 }

@@ -9,6 +9,7 @@
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/store/era.h"
 #include "tests/bench/holds_rig.h"
+#include "raft_fsm/commands/key_timers.h"
 #include <malloc.h>
 #include <stdio.h>
 
@@ -162,6 +163,9 @@ static void services(void)
     }
     submit(advance_keys("web"));
     settle(NULL);
+    submit(restore_versions("web", "{'undo':1}"));
+    for (unsigned i = 0; i <= workers; i += KEY_TIMERS_BATCH)
+        submit(advance_keys("web"));
     situation = "the most running workers, in batches";
     submit(apply_manifest("{'update':{'stable_ms':0},'children':[{'name':'web','command':['y'],"
                           "'channel':true,'count':'on_demand','on_demand':{'max_running':%u}}]}",

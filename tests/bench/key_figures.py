@@ -1,5 +1,6 @@
 """What a million sleeping keys cost the servers."""
 
+import concurrent.futures
 import os
 import random
 import re
@@ -9,10 +10,12 @@ import time
 from tests.bench.bench import HERE, median, memory_kib, named_only, note, process_cpu_ms, report
 from tests.lib.cluster import Cluster
 from tests.lib.harness import free_port, wait_until
+from tests.system.e2e.files.test_versions import archive, put
 
 ROOM = "/v1/services/room"
 FEW = 200
 ROUNDS, WAKES = 5, 100
+RESTORED_KEYS = 10000
 
 
 def metric(cluster, name):
@@ -155,3 +158,51 @@ def key_figures(bench):
     finally:
         few.stop()
         many.stop()
+
+
+def list_keys(cluster):
+    count, query = 0, ""
+    while query is not None:
+        page = cluster.api("GET", f"{ROOM}/workers?limit=1000{query}")
+        count += len(page["items"])
+        query = page["next_cursor"] and f"&cursor={page['next_cursor']}"
+    assert count == RESTORED_KEYS, count
+
+
+def seconds_of(action):
+    began = time.monotonic()
+    action()
+    return time.monotonic() - began
+
+
+@named_only
+def restore_figures(bench):
+    """Three servers put the states and files of 10,000 sleeping keys back, and undo that."""
+    cluster = Cluster(bench.options, bench.directory(), free_port(), 3, 1)
+
+    def upload(number):
+        put(cluster, f"room/user-{number}", "replace", archive({"page": b"%d" % number}))
+
+    def restore(*arguments):
+        run(cluster, "child", "files", "restore", "room", *arguments)
+        done = cluster.api("GET", ROOM)["restore"]
+        assert done["restored"] == RESTORED_KEYS, done
+
+    def undo():
+        restore("--undo", str(cluster.api("GET", ROOM)["restore"]["id"]))
+
+    try:
+        fill(cluster, RESTORED_KEYS)
+        before = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 1))
+        time.sleep(1)
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            list(pool.map(upload, range(1, RESTORED_KEYS + 1)))
+        term = max(metric(cluster, "brood_raft_term"))
+        restores = [seconds_of(lambda: restore("--to", before))]
+        restores += [seconds_of(undo) for _ in range(ROUNDS - 1)]
+        lists = [seconds_of(lambda: list_keys(cluster)) for _ in range(ROUNDS)]
+        report("list_10000_keys", median(lists), "s")
+        report("restore_10000_keys", median(restores), "s")
+        report("restore_elections", max(metric(cluster, "brood_raft_term")) - term, "elections")
+    finally:
+        cluster.stop()

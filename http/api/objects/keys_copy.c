@@ -164,18 +164,18 @@ static GPtrArray *find_keys(const struct request *request, const struct state *s
 /* Returns false after responding with a problem. */
 static bool read_query(struct request *request, char **query)
 {
-    const char *parameters[] = {"version", "parameters", "wait"};
-    const char *headers[] = {"If-Match", "If-None-Match", "Idempotency-Key"};
-    EACH_IN (const char *, name, parameters, G_N_ELEMENTS(parameters)) {
-        g_autofree char *field = g_strconcat("/", *name, NULL);
-        if (request_parameter(request, *name) != NULL)
+    static const char *const parameters[] = {"version", "parameters", "wait"};
+    static const char *const headers[] = {"If-Match", "If-None-Match", "Idempotency-Key"};
+    for (size_t i = 0; i < G_N_ELEMENTS(parameters); i++) {
+        g_autofree char *field = g_strconcat("/", parameters[i], NULL);
+        if (request_parameter(request, parameters[i]) != NULL)
             return response_problem(request, FAULT_INVALID, field,
-                                    "'%s' applies only to a single child or key", *name);
+                                    "'%s' applies only to a single child or key", parameters[i]);
     }
-    EACH_IN (const char *, name, headers, G_N_ELEMENTS(headers))
-        if (request_header(request, *name) != NULL)
+    for (size_t i = 0; i < G_N_ELEMENTS(headers); i++)
+        if (request_header(request, headers[i]) != NULL)
             return response_problem(request, FAULT_INVALID, "",
-                                    "%s applies only to a single child or key", *name);
+                                    "%s applies only to a single child or key", headers[i]);
     if (g_str_equal(request_parameter(request, "from"), request->arguments[0]))
         return response_problem(request, FAULT_INVALID, "/from",
                                 "a service cannot be copied to itself");

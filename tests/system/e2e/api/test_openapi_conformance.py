@@ -36,6 +36,7 @@ ABSENT = {
 }
 # Described answers that the first scenario does not provoke, and what each would take. Any other
 # that it misses is a failure.
+NO_SOURCE = {"from": None, "replace": None}
 NOT_PROVOKED = {
     (101, "a WebSocket: see cli/test_exec.py"): "execCommand",
     (204, "a recovery from a copy that lacks a witness"): "confirmNodeDead",
@@ -112,7 +113,7 @@ def furnish(api, cluster):
     api("putService", 200, room, name="room")
     api("putWorkerState", 200)
     api("putWorkerState", 200, key="hall")
-    api("putChildFiles", 201, archive({"page": b"hello"}), version=None)
+    api("putChildFiles", 201, archive({"page": b"hello"}), **NO_SOURCE)
     api("putChild", 201, NOWHERE | {"channel": True}, name="counter")
     api("putChildState", 200)
     api("beginRun", 201, NOWHERE | {"restart": "temporary"})
@@ -378,7 +379,11 @@ def services(api):
     api("deleteChild", 202, name="counter")
     api("getWorkerState", 409, name="api")
     exercise(api, "putChildFiles", 200, replace=True, **{"from": "room/archive"})
-    api("putChildFiles", 409, archive({}), version=None)
+    api("putChildFiles", 409, archive({}), **NO_SOURCE)
+    exercise(api, "restoreChild", 200)
+    api("restoreChild", 202, {"undo": 1}, name="room")
+    api("restoreChild", 404, {"version": 99})
+    api("restoreChild", 409, name="api")
     exercise(api, "wakeWorker", 200)
     api("wakeWorker", 202, **{"async": True})
     exercise(api, "callWorker", 200)

@@ -49,7 +49,7 @@ def call(cluster, key, text=None, status=200, **options):
 
 def call_all(cluster, keys, text=None):
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        return list(pool.map(lambda key: call(cluster, key, text and text + key)["reply"], keys))
+        return list(pool.map(lambda key: call(cluster, key, text and text + key), keys))
 
 
 def both(keys, text):
@@ -121,9 +121,9 @@ def test_a_restore_to_a_time_returns_state_and_files_together_and_repeats_no_cal
     call(cluster, "bob", "newer")
     output, _ = restore(cluster, "wiki", "--to", time_of_one)
     assert "1 of 2 keys restored, 1 skipped" in output
-    assert call(cluster, "ann")["reply"] == ["one", "one"]
+    assert call(cluster, "ann") == ["one", "one"]
     call(cluster, "ann", "two", 410, **repeatable)
-    assert call(cluster, "bob")["reply"] == ["newer", "newer"]
+    assert call(cluster, "bob") == ["newer", "newer"]
 
     says(cluster, NOT_FOUND, "no data at that time", *RESTORE, "wiki/bob", "--to", time_of_one)
     says(cluster, NOT_FOUND, "no key of wiki", *RESTORE, "wiki", "--to", "1d")
@@ -139,7 +139,7 @@ def test_a_state_that_a_request_has_deleted_can_be_restored(cluster):
     call_all(cluster, ["ann", "bob"], "of ")
     put_to_sleep(cluster)
     check(cluster, DONE, "restart", "wiki", "--discard-state")
-    assert call(cluster, "ann")["reply"] == [None, "of ann"]
+    assert call(cluster, "ann") == [None, "of ann"]
     request = max(each["replaced_by"] or 0 for each in versions(cluster, "wiki/bob"))
     restore(cluster, "wiki", "--undo", str(request))
     assert call_all(cluster, ["ann", "bob"]) == both(["ann", "bob"], "of ")
@@ -150,7 +150,7 @@ def test_a_state_that_a_request_has_deleted_can_be_restored(cluster):
 def test_a_shorter_keep_frees_the_versions_of_a_sleeping_key(cluster):
     deploy(cluster)
     for _ in range(3):
-        call(cluster, "ann", os.urandom(20000).hex())
+        call(cluster, "ann", os.urandom(5000).hex())
     call(cluster, "bob", "awake, so that the release is not tried on the sleeper")
     check(cluster, DONE, "stop", "wiki/ann")
     assert len(versions(cluster, "wiki/ann")) == 3

@@ -164,7 +164,8 @@ def test_archives_pass_through_a_follower(cluster):
     large = archive(files | {"zeros": bytes(40 << 20)})
     assert "large" in put(cluster, "wiki/bob", "replace", large, 413, server=follower)["detail"]
     for etag, status in (('"7"', 412), ('"1"', 200)):
-        put(cluster, "wiki/bob", "version=1", None, status, headers={"If-Match": etag})
+        path = child_path("wiki/bob") + "/restore"
+        cluster.api("POST", path, {"version": 1}, status, headers={"If-Match": etag})
 
     connection = connect(cluster.address(follower), 60)
     connection.putrequest("PUT", child_path("wiki/cut") + "/files")
@@ -232,7 +233,7 @@ def test_a_new_key_obeys_its_service_and_a_copy_needs_rights_for_both(cluster):
         "theme": "dark"
     }
     assert download(cluster, "wiki/bob", headers=operator) == {"page": b"one"}
-    assert ("wiki/bob", "token:author", "version 1 of its files was copied") in [
+    assert ("wiki/bob", "token:author", "version 1 was copied") in [
         (event["name"], event["by"], event["reason"]) for event in cluster.events()
     ]
 
