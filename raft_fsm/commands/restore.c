@@ -10,11 +10,13 @@
 
 static bool check_request(const Brood__RestoreRequest *request, struct fault *fault)
 {
-    const char *zero = request->has_version && request->version == 0                 ? "/version"
-                       : request->has_before_release && request->before_release == 0 ? "/before_release"
-                       : request->has_undo && request->undo == 0                     ? "/undo"
-                                                                                     : NULL;
-    if (zero != NULL) return fault_set(fault, FAULT_INVALID, zero, "'%s' must be at least 1", zero + 1);
+    const char *zero = request->has_version && request->version == 0 ? "/version"
+                       : request->has_before_release && request->before_release == 0
+                           ? "/before_release"
+                       : request->has_undo && request->undo == 0 ? "/undo"
+                                                                 : NULL;
+    if (zero != NULL)
+        return fault_set(fault, FAULT_INVALID, zero, "'%s' must be at least 1", zero + 1);
     int count = !!request->has_version + !!request->has_at + !!request->has_before_release +
                 !!request->has_undo;
     if (count == 1) return true;

@@ -270,6 +270,7 @@ def measure(bench, name):
     bench.skipped.setdefault(name, set())
     needs_wrk = (
         "key_figures",
+        "restore_figures",
         "proxy_figures",
         "http_figures",
         "etcd_figures",

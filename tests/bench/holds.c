@@ -7,9 +7,9 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/child/moves.h"
 #include "raft_fsm/child/supervision.h"
+#include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/era.h"
 #include "tests/bench/holds_rig.h"
-#include "raft_fsm/commands/key_timers.h"
 #include <malloc.h>
 #include <stdio.h>
 

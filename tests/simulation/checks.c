@@ -21,8 +21,8 @@
 #include "tests/simulation/scheduled_jobs.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
-#include "tests/simulation/workload.h"
 #include "tests/simulation/version_checks.h"
+#include "tests/simulation/workload.h"
 #include <raft.h>
 #include <string.h>
 

@@ -9,8 +9,8 @@
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
-#include "tests/simulation/workload.h"
 #include "tests/simulation/version_checks.h"
+#include "tests/simulation/workload.h"
 #include <inttypes.h>
 
 enum object_state { OBJECT_UPLOADED, OBJECT_COMMITTED, OBJECT_COLLECTED };

@@ -14,8 +14,8 @@
 #include "tests/simulation/recovery.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
-#include "tests/simulation/workload.h"
 #include "tests/simulation/version_checks.h"
+#include "tests/simulation/workload.h"
 #include <string.h>
 
 #define POLL_INTERVAL SECOND /* the interval of checking whether all has settled */

@@ -34,7 +34,8 @@ static void period_clear(void *data)
 
 void version_checks_open(void)
 {
-    checks.periods = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_array_unref);
+    checks.periods =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_array_unref);
     checks.requests = g_hash_table_new_full(NULL, NULL, NULL, message_free);
     checks.has_recovered = false;
 }
@@ -98,8 +99,10 @@ static void check_period(const struct state *state, const struct named_files *li
     }
     g_autofree char *text = saved_files_state(list->files, period->number);
     if (version.content_id != period->content_id ||
-        (period->has_state && (g_strcmp0(text, period->text) != 0 || version.alarm_at != period->alarm_at)))
-        world_fail("version %" PRIu64 " of %s has other data than it had then", period->number, list->name);
+        (period->has_state &&
+         (g_strcmp0(text, period->text) != 0 || version.alarm_at != period->alarm_at)))
+        world_fail("version %" PRIu64 " of %s has other data than it had then", period->number,
+                   list->name);
 }
 
 /* Returns whether the list has a new version. */
@@ -107,7 +110,8 @@ static bool follow_list(const struct state *state, const Brood__Command *command
                         const struct named_files *list, GArray *periods)
 {
     const struct version current = saved_files_current(list->files);
-    struct period *last = periods->len > 0 ? &g_array_index(periods, struct period, periods->len - 1) : NULL;
+    struct period *last =
+        periods->len > 0 ? &g_array_index(periods, struct period, periods->len - 1) : NULL;
     bool is_new = last == NULL || last->number != current.number;
     if (is_new && last != NULL) {
         last->ended_at = command->at_ms;
@@ -147,7 +151,8 @@ void version_checks_applied(const struct state *state, const Brood__Command *com
         for (guint i = periods->len - 1; i-- > 0;) {
             const struct period *period = &g_array_index(periods, struct period, i);
             check_period(state, list, period);
-            if (saved_files_find(list->files, period->number).number == 0) g_array_remove_index(periods, i);
+            if (saved_files_find(list->files, period->number).number == 0)
+                g_array_remove_index(periods, i);
         }
     }
 }
@@ -160,20 +165,24 @@ static Brood__Command *restore_new(const struct state *state, const struct named
     g_autoptr(child_scope) child = state_child_or_sleeper(state, list->name);
     g_autoptr(GArray) versions = saved_files_list(list->files);
     if (child == NULL || child->spec->channel || child->stored != NULL) return NULL;
-    const struct version *version = &g_array_index(versions, struct version, random_below(RANDOM_FILES, versions->len));
+    const struct version *version =
+        &g_array_index(versions, struct version, random_below(RANDOM_FILES, versions->len));
     Brood__RestoreVersions *restore = message_new(&brood__restore_versions__descriptor);
-    Brood__RestoreRequest *request = restore->request = message_new(&brood__restore_request__descriptor);
+    Brood__RestoreRequest *request = restore->request =
+        message_new(&brood__restore_request__descriptor);
     bool is_of_service = child->is_worker && random_happens(RANDOM_FILES, 700);
     restore->name = g_strdup(is_of_service ? child->spec->service : list->name);
     if (!is_of_service) MESSAGE_SET(request, version, version->number);
     else if (version->replaced_by != 0) MESSAGE_SET(request, undo, version->replaced_by);
-    else if (version->last_checkpoint != 0) MESSAGE_SET(request, before_release, version->last_checkpoint);
+    else if (version->last_checkpoint != 0)
+        MESSAGE_SET(request, before_release, version->last_checkpoint);
     else MESSAGE_SET(request, at, version->saved_at);
     MESSAGE_SET(request, abandon_data, random_happens(RANDOM_FILES, 200));
     Brood__Command *command = message_new(&brood__command__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_RESTORE_VERSIONS;
     command->restore_versions = restore;
-    command->idempotency_key = g_strdup_printf("restore %s (%" PRIu64 ")", restore->name, (uint64_t)world_now());
+    command->idempotency_key =
+        g_strdup_printf("restore %s (%" PRIu64 ")", restore->name, (uint64_t)world_now());
     return command;
 }
 
@@ -186,7 +195,8 @@ static void restore_some(void *data)
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
     if (lists->len == 0) return;
-    Brood__Command *command = restore_new(state, lists->pdata[random_below(RANDOM_FILES, lists->len)]);
+    Brood__Command *command =
+        restore_new(state, lists->pdata[random_below(RANDOM_FILES, lists->len)]);
     if (command != NULL) workload_submit(command, NULL, NULL);
 }
 

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/stranded_keys.h"
+#include "raft_fsm/store/versions.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define ON_DEMAND "'count':'on_demand'"
@@ -681,6 +682,58 @@ START_TEST(an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files)
 }
 END_TEST
 
+/* ------------------------------------------------------------------ restores */
+
+static void end_stop(void)
+{
+    DO(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true));
+}
+
+/* The final save succeeds (_i == 0), fails (1), or fails and is given up (2). */
+START_TEST(a_restore_waits_for_the_final_save_and_keeps_it)
+{
+    uint64_t first = save(KEY);
+    save(KEY);
+    DO(restore_versions(KEY, "{'version':1,'abandon_data':%s}", _i == 2 ? "true" : "false"));
+    uint64_t id = state_index(state);
+    ck_assert(state_child(state, KEY)->want_down);
+    for (int count = 0; count < 20; count++) /* they would displace it from the last ten */
+        save(KEY);
+    uint64_t last = last_object;
+    if (_i == 0) end_stop();
+    else DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), "{'error':'full'}"));
+    const struct child_record *child = state_child(state, KEY);
+    ck_assert_uint_eq(newest(KEY).content_id, _i == 1 ? last : first);
+    ck_assert_int_eq(child->rare->restore != NULL && child->rare->restore->error != NULL, _i == 1);
+    ck_assert_pstr_eq(bound_node(KEY), _i == 1 ? "n1" : NULL);
+    if (_i == 1) return;
+    DO(restore_versions(KEY, "{'undo':%" G_GUINT64_FORMAT "}", id));
+    ck_assert_uint_eq(newest(KEY).content_id, last);
+}
+END_TEST
+
+/* The key ends (_i == 0), is removed (1), or gets another restore (2). */
+START_TEST(the_restore_of_a_service_accounts_for_each_key_that_it_has_stopped)
+{
+    save(KEY);
+    deploy(web_with(2, ON_DEMAND));
+    save(KEY);
+    DO(replace_files(state, "web/b", ++last_object));
+    REFUSED(restore_versions("web", "{'before_release':3}"), NOT_FOUND);
+    DO(restore_versions("web", "{'before_release':2}"));
+    REFUSED(restore_versions("web", "{'before_release':2}"), CONFLICT);
+    DO(advance_keys("web"));
+    const Brood__Restore *restore = state_service_restore(state, "web");
+    ck_assert(restore->after == NULL && restore->waiting == 1 && restore->skipped == 1);
+    if (_i == 0) end_stop();
+    else DO(_i == 1 ? key_request("a", true) : restore_versions(KEY, "{'version':2}"));
+    restore = state_service_restore(state, "web");
+    ck_assert(!restore_is_running(restore));
+    ck_assert_uint_eq(_i == 0 ? restore->restored : restore->failed, 1);
+    ck_assert_ptr_nonnull(state_sleeper(state, "web/b"));
+}
+END_TEST
+
 /* ------------------------------------------------------------------ removals */
 
 static size_t count_lists(void)
@@ -898,6 +951,9 @@ Suite *suite_files(void)
         tests, a_machine_that_is_being_removed_is_not_revoked_while_a_key_returns_to_it, 0, 2);
     tcase_add_test(tests, a_replacement_stops_the_process_fences_it_and_keeps_the_last_version);
     tcase_add_test(tests, an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files);
+    tcase_add_loop_test(tests, a_restore_waits_for_the_final_save_and_keeps_it, 0, 3);
+    tcase_add_loop_test(tests, the_restore_of_a_service_accounts_for_each_key_that_it_has_stopped,
+                        0, 3);
     tcase_add_test(tests, a_deleted_key_is_erased_and_its_successor_starts_empty);
     tcase_add_test(tests, a_key_whose_files_become_local_starts_with_its_newest_version);
     tcase_add_loop_test(

@@ -39,7 +39,7 @@ def deploy(cluster, **fields):
     service = {"name": "wiki", "count": "on_demand", "channel": True}
     service["command"] = ["/usr/bin/python3", "-c", PROGRAM]
     manifest = {"application": "docs", "children": [service | fields], "update": {"stable_ms": 0}}
-    cluster.api("POST", "/v1/apply?wait", manifest, timeout=120 * cluster.slow)
+    return cluster.api("POST", "/v1/apply?wait", manifest, timeout=120 * cluster.slow)
 
 
 def call(cluster, key, text=None, status=200, **options):
@@ -154,7 +154,7 @@ def test_a_shorter_keep_frees_the_versions_of_a_sleeping_key(cluster):
     call(cluster, "bob", "awake, so that the release is not tried on the sleeper")
     check(cluster, DONE, "stop", "wiki/ann")
     assert len(versions(cluster, "wiki/ann")) == 3
-    deploy(cluster, saves={"keep": "0s"})
+    assert "will be deleted" in str(deploy(cluster, saves={"keep": "0s"}))
     wait_until("one version is left", lambda: len(versions(cluster, "wiki/ann")) == 1)
     says(cluster, NOT_FOUND, "no version 1", *RESTORE, "wiki/ann", "1")
 
@@ -179,7 +179,10 @@ def test_a_key_that_cannot_be_restored_fails_the_command_but_not_the_other_keys(
     saves = {"keep": "0s"}
     deploy(cluster, saves=saves)
     call_all(cluster, ["ann", "bob"], "first ")
-    first = versions(cluster, "wiki/ann")[0]["saved_at"], versions(cluster, "wiki/bob")[0]["saved_at"]
+    first = (
+        versions(cluster, "wiki/ann")[0]["saved_at"],
+        versions(cluster, "wiki/bob")[0]["saved_at"],
+    )
     call(cluster, "bob", "second")  # its first version expires
     call(cluster, "bob", "third")
     cluster.api("PUT", child_path("wiki/ann") + "/state", {"text": "edited"})
