@@ -299,6 +299,7 @@ static struct saved_files *complete_save(const struct saved_files *files,
 {
     g_auto(version_list_scope) list = version_list_unpack(files);
     version_list_at(&list, 0)->version.saved_at = rule->date_ms;
+    if (list.head.current.number == 1) list.head.past.first_at = rule->date_ms;
     if (list.versions->len > 1 &&
         version_list_at(&list, 1)->version.number + 1 == list.head.current.number) {
         version_list_at(&list, 1)->version.replaced_at = rule->date_ms;

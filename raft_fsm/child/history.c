@@ -137,7 +137,7 @@ static enum choice choose_by_time(const struct child_record *child, const GArray
         *found = *version;
         if (version->saved_at <= time_ms) return CHOICE_FOUND;
     }
-    if (found->number <= 1 || time_ms < saved_files_past(child->files).first_at) {
+    if (found->number == 0 || time_ms < saved_files_past(child->files).first_at) {
         fault_set(fault, FAULT_NOT_FOUND, "/at", "'%s' had no data at that time", child->name);
         return CHOICE_SKIPPED;
     }
