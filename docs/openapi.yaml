@@ -2078,6 +2078,7 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"name": "async", "in": "query", "description": "Respond with 202 instead of waiting", "schema": {"type": "boolean"}}
+        - {"name": "undo_removal", "in": "query", "description": "Bring back the key that a DELETE has removed, without waking it, and respond with 202. Requires the right `operate`. If the key has been created anew, the action is `update`: its data is replaced by a restore whose id is `X-Brood-Index`", "schema": {"type": "boolean"}}
         - {"name": "visitor", "in": "query", "description": "Set by the proxy. An unknown key gets 404 if `on_demand.auto_create` is false or a parameter is required", "schema": {"type": "boolean"}}
         - {"name": "since", "in": "query", "description": "For a repeated request: the `X-Brood-Index` of the first response. 503 if the worker has failed since then, or fits on no node", "schema": {"type": "integer", "format": "int64", "minimum": 0}}
         - {"name": "undelivered", "in": "query", "description": "Set by a server whose message has woken the worker several times without being read. Raises the warning `child_incident`", "schema": {"type": "boolean"}}
@@ -2094,7 +2095,7 @@ paths:
           description: "The worker is ready. A dry run returns a Step"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Name"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
         "202":
-          description: "With `async`"
+          description: "With `async` or `undo_removal`"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -2106,9 +2107,10 @@ paths:
     delete:
       operationId: deleteWorker
       tags: ["services"]
-      summary: "Delete a worker and its state"
-      description: "A later request for the key creates a new worker."
+      summary: "Remove a key"
+      description: "A later request for the key creates a new, empty one. For the cluster's `retention_ms`, a PUT with `undo_removal` brings the removed one back; `kept` in the response names that deadline."
       parameters:
+        - {"name": "purge", "in": "query", "description": "Erase the key with all its versions, even if it or its service was removed earlier. This cannot be undone. `wait` then also waits until the files are erased everywhere", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
         - {"$ref": "#/components/parameters/wait"}

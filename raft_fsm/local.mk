@@ -139,6 +139,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/releases.c raft_fsm/store/releases.h \
 	raft_fsm/store/removed_data.c \
 	raft_fsm/store/removed_data.h \
+	raft_fsm/store/removed_keys.c \
+	raft_fsm/store/removed_keys.h \
 	raft_fsm/store/runs.c raft_fsm/store/runs.h \
 	raft_fsm/store/schedules.c raft_fsm/store/schedules.h \
 	raft_fsm/store/key_rotation.c raft_fsm/store/key_rotation.h \

@@ -3,9 +3,10 @@
 import {may} from './access.js';
 import {read, remove, request, servicePath} from './api.js';
 import {confirmAction, perform} from './dialogs.js';
-import {childAddress, element, formatNumber, parameterTexts, plural, redraw, stateElement, tableElement, timeElement, workloadAddress} from './format.js';
+import {childAddress, element, formatDuration, formatNumber, parameterTexts, plural, redraw, stateElement, tableElement, timeElement, workloadAddress} from './format.js';
 import {note} from './page.js';
 import {childSquare, groupSquares, lookOf, scaleFor} from './squares.js';
+import {store} from './store.js';
 
 const page_size = 25;
 const band_max = 300; // squares for the keys of one kind
@@ -190,8 +191,9 @@ export async function deleteKey(service, key) {
   const path = keyPath(service, key);
   const confirmed = await confirmAction({
     title: `Delete the key ${key}?`,
-    text: 'Its worker is stopped, and its stored state and saved files are deleted. This cannot ' +
-        'be undone.',
+    text: 'Its worker is stopped. Its stored state and saved files are erased after ' +
+        `${formatDuration(store.cluster.retention_ms)}; until then, “brood rollback ${service}/${
+              key}” brings it back.`,
     confirm: 'Delete',
     danger: true,
     dryRun: () => remove(`${path}?dry_run`)

@@ -326,7 +326,11 @@ static bool claim_directory(struct copy_job *job, const char *path, GError **err
     const Brood__Assignment *assignment = job->assignment;
     uint64_t files_id =
         assignment->files != NULL ? assignment->files->files_id : assignment->key_index;
-    if (job->record != NULL && files_id != 0 && job->record->copy->files_id != files_id) {
+    const Brood__FilesCopy *own = job->record != NULL ? job->record->copy : NULL;
+    /* A new key has the files_id of a removed one, whose versions it has inherited. */
+    bool is_of_other_key =
+        own != NULL && own->has_key_index && own->key_index != assignment->key_index;
+    if (own != NULL && files_id != 0 && (own->files_id != files_id || is_of_other_key)) {
         bool is_done = job->record->is_local ? drop_record(job, error) : dispose(job, error);
         if (!is_done) return false;
     }

@@ -70,7 +70,8 @@ static void print_for_scripts(const struct api_response *response, const char *n
 {
     if (global_options.output == OUTPUT_NAME) puts(name);
     if (global_options.output != OUTPUT_JSON) return;
-    if (action->goal == GOAL_REMOVED) show_action(name, "delete", "removed");
+    if (action->goal == GOAL_REMOVED && !resource_is_worker(name))
+        show_action(name, "delete", "removed");
     else if (response->size > 0) show_json_text(response->body);
 }
 
@@ -80,6 +81,19 @@ static char *confirmed_path(const char *path, bool may_abort)
     bool aborts = may_abort && options.abort_release;
     if (!options.force) return g_strconcat(path, aborts ? "?abort_release" : NULL, NULL);
     return g_strconcat(path, "?force", aborts ? "&abort_release" : NULL, NULL);
+}
+
+static void show_key_fate(const char *name, const struct api_response *response)
+{
+    const cJSON *json = cJSON_GetObjectItem(response->json, "kept");
+    message_autofree Brood__RemovedKey *kept =
+        cJSON_IsObject(json)
+            ? json_decode_response(&brood__removed_key__descriptor, json, &(struct fault){0})
+            : NULL;
+    if (options.purge) puts(PURGE_LEAVES);
+    else if (kept != NULL)
+        printf("%s: its data is kept until %s; to bring it back: %s\n", name,
+               time_text(kept->expires_at).text, kept->advice);
 }
 
 /* Sends the request for a replica, a worker, or a single child. */
@@ -96,9 +110,11 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     if (removes && resource_is_worker(name)) exit_code = workers_path(name, &path);
     else path = confirmed_path(child, removes || action->goal == GOAL_STOPPED);
     if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *whole = g_strconcat(path, options.purge ? "?purge" : NULL, NULL);
     struct api_request request = {
-        .method = removes ? "DELETE" : "POST", .path = path, .body = body};
+        .method = removes ? "DELETE" : "POST", .path = whole, .body = body};
     if (!api_send(api, &request, &pending->response)) return api_fail(&pending->response);
+    if (removes && output_is_for_people()) show_key_fate(name, &pending->response);
     return EXIT_DONE;
 }
 
@@ -586,7 +602,8 @@ const struct command remove_command = {
         "Stored states, keys and saved files are kept until they are purged, and return\n"
         "with the name. 'brood status' lists them. --purge erases them, also later, and\n"
         "waits until the servers, the bucket and the nodes have done so.\n"
-        "SERVICE/KEY deletes a key and its stored state, which cannot be undone.\n\n"
+        "A removed SERVICE/KEY is erased after the cluster's retention time, by default\n"
+        "a day. Until then, 'brood rollback SERVICE/KEY' brings it back.\n\n"
         "application/NAME means all workloads of that application. With -f, removes the\n"
         "workloads that the manifests list. Restart strategies are kept.",
     .arguments = {0, UNLIMITED},

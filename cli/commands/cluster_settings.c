@@ -110,7 +110,7 @@ static const struct cli_option set_options[] = {
     {"max-outage", 0, OPTION_DURATION(&options.max_outage_ms),
      "How long children survive an outage of the servers, up to 7d; 0 disables witnesses"},
     {"retention", 0, OPTION_DURATION(&options.retention_ms),
-     "How long expired tokens, empty applications and removed specs are kept"},
+     "How long removed keys and specs, expired tokens and empty applications are kept"},
     {"node-retention", 0, OPTION_DURATION(&options.node_retention_ms),
      "How long a lost or stopped node without children or data is kept"},
     {"certificate-lifetime", 0, OPTION_DURATION(&options.certificate_ms),

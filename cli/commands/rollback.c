@@ -1,8 +1,12 @@
 /* rollback: shows the server's plan, and then has exactly that plan carried out. */
 #include "cli/command.h"
+#include "cli/commands/workers.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/output/show.h"
+#include "cli/resource.h"
 #include "cli/rollout_request.h"
+#include "cli/wait/wait.h"
+#include "lib/model/advice.h"
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -102,8 +106,47 @@ static bool post(struct api *api, struct api_request request, bool dry_run, cons
     return api_send(api, &request, response);
 }
 
+static int bring_back_key(struct api *api, const char *name)
+{
+    if (options.to != NOT_GIVEN || options.only != NULL || options.if_plan != NULL ||
+        options.discard_state || pace_is_given())
+        return command_fail(EXIT_USAGE,
+                            "the removal of a key is undone without such options; for "
+                            "its earlier versions, see 'brood child files restore --help'");
+    g_autofree char *worker = NULL;
+    int exit_code = workers_path(name, &worker);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path =
+        g_strconcat(worker, "?undo_removal", options.dry_run ? "&dry_run" : NULL, NULL);
+    g_auto(api_response) response = {0};
+    /* A repetition could undo an earlier removal too. */
+    api_send(api, &(struct api_request){.method = "PUT", .path = path, .once = true}, &response);
+    message_autofree Brood__ActionResponse *step =
+        api_decode(&response, &brood__action_response__descriptor);
+    if (step == NULL) return api_fail(&response);
+    if (options.dry_run)
+        return show_outcome(name, response.body, "can be brought back; this was a dry run");
+    if (g_str_equal(step->action, "create"))
+        return show_outcome(name, response.body, "brought back");
+    if (output_is_for_people())
+        printf("%s: it has been created anew since; to return to that data: brood child files "
+               "restore %s --undo %" PRIu64 "\n",
+               name, advice_word(name).text, response.index);
+    if (wait_options.no_wait) return show_outcome(name, response.body, "is being brought back");
+    fflush(stdout);
+    exit_code =
+        wait_await(api, &(struct wait){.goal = GOAL_RESTORED,
+                                       .name = name,
+                                       .since = response.index,
+                                       .deadline_ms = wait_deadline(wait_options.timeout_ms)});
+    if (exit_code_is_reached(exit_code)) show_outcome(name, response.body, "brought back");
+    return exit_code;
+}
+
 static int run_rollback(const struct invocation *call)
 {
+    if (resource_is_worker(call->arguments[0]))
+        return bring_back_key(call->api, call->arguments[0]);
     g_autoptr(cJSON) body = NULL;
     g_autofree char *path = NULL;
     int exit_code = rollout_body_new(&body);
@@ -139,7 +182,7 @@ static int run_rollback(const struct invocation *call)
 const struct command rollback_command = {
     .name = "rollback",
     .summary = "Return an application to an earlier release",
-    .usage = "NAME [--to RELEASE] | ROLLOUT [OPTION...]",
+    .usage = "NAME [--to RELEASE] | ROLLOUT | SERVICE/KEY [OPTION...]",
     .description = "Returns a whole application to its previous release that worked, or undoes\n"
                    "the release that is in progress. NAME is the application or one of its\n"
                    "workloads; 'brood history NAME' lists the releases. The command prints its\n"
@@ -150,7 +193,8 @@ const struct command rollback_command = {
                    "  brood rollback shop --only worker\n\n"
                    "With ROLLOUT, undoes one apply in every application that it changed.\n"
                    "Repeating such a command never goes further back, which suits pipelines.\n\n"
-                   "  brood rollback shop@9",
+                   "  brood rollback shop@9\n\n"
+                   "With SERVICE/KEY, brings back a key that 'brood rm' has removed.",
     .arguments = {1, 1},
     .options = {rollback_options, pace_options, rollout_wait_options},
     .run = run_rollback,

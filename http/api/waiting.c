@@ -14,11 +14,13 @@
 #include "http/handling/reading.h"
 #include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/versions.h"
 #include "raft_fsm/store/workloads.h"
@@ -381,11 +383,27 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
     return true;
 }
 
+/* Says how the removed key of this name can be brought back. NULL if there is none. */
+static Brood__JsonValue *describe_removed_key(const struct state *state, const char *name)
+{
+    const struct key_record *key = state_removed_key(state, name);
+    if (key == NULL) return NULL;
+    g_autofree char *advice = advice_text(ADVICE_BRING_BACK_KEY, name, NULL);
+    Brood__RemovedKey kept = BROOD__REMOVED_KEY__INIT;
+    kept.expires_at = state_date_of(state, key->used_ms);
+    kept.advice = advice;
+    return json_value_new(json_encode_text(&kept.base, NULL));
+}
+
 void wait_for_removal(struct request *request, struct apply_result *result)
 {
     Brood__ActionResponse response = BROOD__ACTION_RESPONSE__INIT;
     response.name = (char *)request->arguments[0];
     response.action = (char *)"delete";
+    message_autofree Brood__JsonValue *kept =
+        describe_removed_key(request_read_lock(request), response.name);
+    request_read_unlock(request);
+    response.kept = kept;
     request->response.shown_index = result->index;
     if (!wait_begin(request, result, MHD_HTTP_OK, &response.base))
         response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,

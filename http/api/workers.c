@@ -18,6 +18,8 @@
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 
+#define KEY_REQUEST(kind) BROOD__KEY_REQUEST__KIND__##kind
+
 /* ------------------------------------------------------------------ waiting for a worker */
 
 struct waking {
@@ -267,9 +269,16 @@ static void delete_done(struct request *request, struct apply_result *result)
     wait_for_removal(request, result);
 }
 
-static void submit(struct request *request, bool removes, write_done done)
+static void undo_done(struct request *request, struct apply_result *result)
 {
-    if (removes && !request_check_empty(request)) return;
+    name_worker(request);
+    response_put_action(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED, result);
+}
+
+static void submit(struct request *request, Brood__KeyRequest__Kind kind, write_done done)
+{
+    bool wakes = kind == KEY_REQUEST(WAKE);
+    if (request->method == HTTP_DELETE && !request_check_empty(request)) return;
     if (!wait_check(request)) return;
     bool is_visitor = false;
     if (!request_flag(request, "visitor", &is_visitor)) return;
@@ -281,7 +290,7 @@ static void submit(struct request *request, bool removes, write_done done)
     worker.has_visitor = worker.visitor = is_visitor;
     worker.service = (char *)request->arguments[0];
     worker.key = (char *)request->arguments[1];
-    if (removes) worker.kind = BROOD__KEY_REQUEST__KIND__REMOVE;
+    worker.kind = kind;
     bool undelivered = false;
     if (!request_flag(request, "undelivered", &undelivered)) return;
     worker.has_undelivered = worker.undelivered = undelivered;
@@ -294,7 +303,7 @@ static void submit(struct request *request, bool removes, write_done done)
     g_autofree char *name = key_name(worker.service, worker.key);
     bool renews = tried.fault.code == FAULT_NONE && needs_renewal(request, state, name);
     request_read_unlock(request);
-    if (tried.changed || renews || removes) request_write(request, command, done);
+    if (tried.changed || renews || !wakes) request_write(request, command, done);
     else if (tried.fault.code != FAULT_NONE) response_refusal(request, &tried);
     else done(request, &tried);
     apply_result_clear(&tried);
@@ -322,14 +331,20 @@ void workers_put(struct request *request)
 {
     bool is_async = false;
     if (!request_flag(request, "async", &is_async)) return;
+    bool undoes = false;
+    if (!request_flag(request, "undo_removal", &undoes)) return;
     if (!check_start(request)) return;
-    if (is_async || request->dry_run) submit(request, false, async_put_done);
-    else submit(request, false, put_done);
+    if (undoes) submit(request, KEY_REQUEST(BRING_BACK), undo_done);
+    else if (is_async || request->dry_run) submit(request, KEY_REQUEST(WAKE), async_put_done);
+    else submit(request, KEY_REQUEST(WAKE), put_done);
 }
 
 void workers_delete(struct request *request)
 {
-    submit(request, true, delete_done);
+    bool purges = false;
+    if (!request_flag(request, "purge", &purges)) return;
+    if (purges) request->goal = GOAL_ERASED;
+    submit(request, purges ? KEY_REQUEST(PURGE) : KEY_REQUEST(REMOVE), delete_done);
 }
 
 /* ------------------------------------------------------------------ calls, on any server */

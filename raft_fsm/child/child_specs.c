@@ -19,6 +19,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/stop_settings.h"
@@ -114,6 +115,7 @@ void child_create(struct state *state, const char *name, const struct revision *
         next->rare->key_number = dynamic_users_number_key(state);
         child_set_stored(next,
                          key_table_take_receipts(state_key_table(state, spec->service), name));
+        removed_key_inherit(state, next);
     }
     PARAMETERS_SET(next->rare, origin->parameters);
     begin_generation(state, next, revision);

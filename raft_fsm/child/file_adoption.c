@@ -10,6 +10,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/object_settings.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/versions.h"
 #include <inttypes.h>
 
@@ -56,9 +57,9 @@ static void give_key(const struct state *state, struct child_record *next,
             PARAMETERS_SET(next->rare, given);
     }
     /* The key of the copy has been deleted, and its state with it. */
-    if (child_files_id(next) != saved_files_id(record->files) &&
-        next->create_index < state->era.index)
-        child_set_stored(next, NULL);
+    bool is_other_key = child_files_id(next) != saved_files_id(record->files) ||
+                        next->create_index != record->create_index;
+    if (is_other_key && next->create_index < state->era.index) child_set_stored(next, NULL);
     next->create_index = record->create_index;
     if (record->number != 0) next->rare->key_number = record->number;
 }
@@ -227,8 +228,14 @@ static void follow_key(const struct state *state, struct key_record *record,
     if (key_name_key(copy->name) == NULL) return;
     if (copy->n_parameters > 0 && state_files_may_be_lost(state, claim->epoch))
         PARAMETERS_SET(key_edit_rare(record), PARAMETERS_OF(copy));
-    if (!state_files_may_be_lost(state, copy->files_id)) return;
-    if (state_files_may_be_lost(state, copy->key_index)) record->create_index = copy->key_index;
+    /* A key that was created anew has the files_id of its removed predecessor, but not its state.
+     */
+    bool is_new_key = state_files_may_be_lost(state, copy->key_index);
+    if (!is_new_key && !state_files_may_be_lost(state, copy->files_id)) return;
+    if (is_new_key && record->create_index != copy->key_index) {
+        record->create_index = copy->key_index;
+        g_clear_pointer(&record->stored, stored_state_unref);
+    }
     if (copy->has_key_number) record->number = copy->key_number;
 }
 
@@ -389,10 +396,16 @@ static void store_holder(struct state *state, struct holder *holder)
     }
     struct files_owner owner;
     bool exists = state_find_files(state, name, saved_files_id(holder->record->files), &owner);
-    if (exists) {
-        files_record_change(state, name, owner.files, holder->record->files);
+    /* A removed key that has run again was brought back or created anew, and must not expire. */
+    bool has_returned = exists && owner.table->head->kind == TABLE(REMOVED_SINGLY) &&
+                        holder->record->epoch > owner.key->epoch;
+    if (exists) files_record_change(state, name, owner.files, holder->record->files);
+    if (has_returned && state_removed_key(state, name) == owner.key) {
+        removed_key_bring_back(state, holder->record);
+    } else if (exists && !has_returned) {
         key_table_put(owner.table, key_copy(holder->record));
     } else {
+        if (exists) removed_table_remove(state, owner.table, owner.key);
         g_autofree char *workload = workload_of(name);
         Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
         head.workload = workload;

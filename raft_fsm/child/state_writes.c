@@ -9,6 +9,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/versions.h"
 #include <string.h>
@@ -178,8 +179,10 @@ static void record_send_error(struct state *state, const struct child_record *ch
 static void delete_if_requested(struct state *state, const struct child_record *child)
 {
     const struct stored_state *stored = child->stored;
-    if (child->is_worker && !child->removing && stored->deletes_key && stored->outbox_size == 0)
-        key_delete(state, child);
+    if (!child->is_worker || child->removing || !stored->deletes_key || stored->outbox_size > 0)
+        return;
+    removed_key_keep_earlier(state, child->name);
+    key_delete(state, child);
 }
 
 Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,

@@ -98,7 +98,8 @@ static bool stops_or_removes(const Brood__Command *command)
         return command->workload_request->kind == BROOD__WORKLOAD_REQUEST__KIND__STOP ||
                command->workload_request->kind == BROOD__WORKLOAD_REQUEST__KIND__REMOVE;
     return command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST &&
-           command->key_request->kind == BROOD__KEY_REQUEST__KIND__REMOVE;
+           (command->key_request->kind == BROOD__KEY_REQUEST__KIND__REMOVE ||
+            command->key_request->kind == BROOD__KEY_REQUEST__KIND__PURGE);
 }
 
 bool command_may_use_disk_reserve(const Brood__Command *command)

@@ -16,6 +16,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/object_settings.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/versions.h"
 #include <inttypes.h>
 
@@ -234,8 +235,10 @@ static bool check_files_id(const struct state *state, const Brood__ReplaceFiles 
                            const struct child_record *child, struct fault *fault)
 {
     struct files_owner other;
-    bool is_usable = child != NULL
-                         ? command->files_id == child_files_id(child)
+    uint64_t own_id =
+        child != NULL ? child_files_id(child) : state_inherited_files_id(state, command->name);
+    bool is_usable = own_id != 0
+                         ? command->files_id == own_id
                          : command->files_id <= state->index &&
                                !state_find_files(state, command->name, command->files_id, &other);
     if (is_usable) return true;

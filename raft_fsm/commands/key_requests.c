@@ -3,6 +3,7 @@
 #include "lib/model/advice.h"
 #include "raft_fsm/child/assignment.h"
 #include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/state_writes.h"
@@ -13,6 +14,7 @@
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/workloads.h"
 
 #define KEY_REQUEST(kind) BROOD__KEY_REQUEST__KIND__##kind
@@ -80,12 +82,89 @@ static bool check_wake(const struct state *state, const Brood__KeyRequest *comma
     return true;
 }
 
+/* Removed keys must not become a way around the limits of their service. */
+static bool check_room_to_keep(const struct state *state, const char *service, const char *name,
+                               struct fault *fault)
+{
+    const struct key_table *removed = removed_keys_of(state, service);
+    Brood__OnDemand limits = on_demand_limits(state_service(state, service));
+    g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
+    bool is_held = true;
+    if (worker->files != NULL)
+        saved_files_unref(child_replace_version(
+            state, worker,
+            (struct version_change){.origin = ORIGIN(DELETION), .held_ms = VERSION_HOLD_MS},
+            &is_held));
+    if (!is_held)
+        fault_set(fault, FAULT_LIMIT, "",
+                  "'%s' cannot be kept: too many of its versions were replaced within the last day",
+                  name);
+    else if (removed != NULL && (name_set_count(removed->keys) >= limits.max_workers ||
+                                 removed->state_bytes >= limits.max_state_bytes))
+        fault_set(fault, FAULT_LIMIT, "",
+                  "'%s' cannot be kept: the removed keys of its service have reached "
+                  "on_demand.max_workers or max_state",
+                  name);
+    else return true;
+    return fault_advise(fault, ADVICE_PURGE_KEY, name, NULL);
+}
+
 static bool check_remove(const struct state *state, const Brood__KeyRequest *command,
                          const char *name, struct apply_result *result)
 {
-    result->changed = key_exists(state, name);
+    bool purges = command->kind == KEY_REQUEST(PURGE);
+    result->changed = key_exists(state, name) || (purges && removed_key_is_kept(state, name));
     if (!result->changed && state_child(state, name) == NULL)
         return refuse_unknown_key(command, &result->fault);
+    return !result->changed || purges ||
+           check_room_to_keep(state, command->service, name, &result->fault);
+}
+
+/* The version to restore after the key itself is back, or 0. */
+static uint64_t find_earlier_version(const struct state *state, const struct child_record *worker,
+                                     bool is_removed)
+{
+    const Brood__EarlierKey *earlier = earlier_key_of(state, worker->rare);
+    return earlier != NULL && (!is_removed || earlier->is_alone) ? earlier->version : 0;
+}
+
+/* For message_free. */
+static Brood__Restore *restore_of_version(const struct state *state, uint64_t version)
+{
+    Brood__Restore *restore = message_new(&brood__restore__descriptor);
+    restore->request = message_new(&brood__restore_request__descriptor);
+    MESSAGE_SET(restore->request, version, version);
+    MESSAGE_SET(restore, id, state->index);
+    return restore;
+}
+
+static bool check_bring_back(const struct state *state, const Brood__KeyRequest *command,
+                             const char *name, struct apply_result *result)
+{
+    struct fault *fault = &result->fault;
+    if (command->n_parameters > 0)
+        return fault_set(fault, FAULT_INVALID, "/parameters",
+                         "a key is brought back with its own parameters");
+    const struct key_record *removed = state_removed_key(state, name);
+    g_autoptr(child_scope) worker = NULL;
+    if (removed != NULL) worker = key_as_child(state, removed);
+    else if (key_exists(state, name)) worker = state_child_or_sleeper(state, name);
+    uint64_t version = worker != NULL ? find_earlier_version(state, worker, removed != NULL) : 0;
+    if (removed == NULL && version == 0) {
+        fault_set(fault, worker != NULL ? FAULT_CONFLICT : FAULT_NOT_FOUND, "",
+                  "'%s' has no removal that can still be undone", name);
+        return worker != NULL && fault_advise(fault, ADVICE_LIST_VERSIONS, name, NULL);
+    }
+    if (!key_check_record(state, state_service(state, command->service), command->key, fault))
+        return false;
+    if (version != 0) {
+        if (!restore_check_adopted(state, name, fault)) return false;
+        message_autofree Brood__Restore *plan = restore_of_version(state, version);
+        restore_plan_child(state, worker, plan, fault);
+        if (fault->code != FAULT_NONE) return false;
+    }
+    result->created = removed != NULL;
+    result->changed = true;
     return true;
 }
 
@@ -132,10 +211,14 @@ bool check_key_creation(const struct state *state, const Brood__KeyRequest *comm
 bool check_key_request(const struct state *state, const Brood__KeyRequest *command,
                        struct apply_result *result)
 {
-    if (!check_service(state, command, &result->fault)) return false;
+    if (!key_check(command->key, &result->fault)) return false;
     g_autofree char *name = key_name(command->service, command->key);
+    bool is_of_removed = command->kind == KEY_REQUEST(PURGE) && removed_key_is_kept(state, name);
+    if (!is_of_removed && !check_service(state, command, &result->fault)) return false;
     switch (command->kind) {
-    case KEY_REQUEST(REMOVE): return check_remove(state, command, name, result);
+    case KEY_REQUEST(REMOVE):
+    case KEY_REQUEST(PURGE): return check_remove(state, command, name, result);
+    case KEY_REQUEST(BRING_BACK): return check_bring_back(state, command, name, result);
     case KEY_REQUEST(REPLACE_STATE): return check_replace_state(state, command, name, result);
     default: return check_wake(state, command, name, result);
     }
@@ -166,11 +249,39 @@ static void assign_woken(struct state *state, const Brood__KeyRequest *command, 
     child_try_assign(state, worker, command->node, command->session);
 }
 
-static void apply_remove(struct state *state, const char *name)
+static void delete_key(struct state *state, const char *name)
 {
     const struct key_record *sleeper = state_sleeper(state, name);
     if (sleeper != NULL) sleeper_delete(state, sleeper, NULL);
     else key_delete(state, state_child(state, name));
+}
+
+static void apply_remove(struct state *state, const char *name)
+{
+    removed_key_keep(state, name);
+    delete_key(state, name);
+}
+
+static void apply_purge(struct state *state, const char *name)
+{
+    if (key_exists(state, name)) delete_key(state, name);
+    removed_key_purge(state, name);
+    files_record_purge(state);
+}
+
+static void apply_bring_back(struct state *state, const char *name)
+{
+    const struct key_record *removed = state_removed_key(state, name);
+    bool is_removed = removed != NULL;
+    if (is_removed) removed_key_bring_back(state, removed);
+    struct child_record *next = child_copy(sleeper_load(state, name));
+    uint64_t version = find_earlier_version(state, next, is_removed);
+    if (version != 0) g_clear_pointer(&next->rare->earlier_key, message_free);
+    child_store(state, next, is_removed ? "created" : NULL);
+    state_record_child(state, state_child(state, name), "restored", "its removal was undone");
+    if (version == 0) return;
+    message_autofree Brood__Restore *restore = restore_of_version(state, version);
+    restore_begin_child(state, name, restore);
 }
 
 static void apply_replace_state(struct state *state, const Brood__KeyRequest *command,
@@ -191,6 +302,8 @@ void apply_key_request(struct state *state, const Brood__KeyRequest *command,
     g_autofree char *name = key_name(command->service, command->key);
     switch (command->kind) {
     case KEY_REQUEST(REMOVE): apply_remove(state, name); break;
+    case KEY_REQUEST(PURGE): apply_purge(state, name); break;
+    case KEY_REQUEST(BRING_BACK): apply_bring_back(state, name); break;
     case KEY_REQUEST(REPLACE_STATE): apply_replace_state(state, command, name); break;
     default: apply_wake(state, command, name); assign_woken(state, command, name);
     }

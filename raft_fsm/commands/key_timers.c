@@ -5,6 +5,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts.h"
 
 /* ------------------------------------------------- the next due key, or NULL */
@@ -70,6 +71,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
             due_alarm(state, table, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
             is_deletion_old(table, steady_ms) || due_found_keys(state, table) != NULL ||
+            removed_key_due(state, table->head->workload, steady_ms) != NULL ||
             worker_queue_is_due(state, table->head->workload, steady_ms))
             g_ptr_array_add(services, table->head->workload);
     }
@@ -105,6 +107,7 @@ static bool expire_key(struct state *state, struct key_table *table)
 {
     const struct key_record *key = due_expiry(state, table, state->steady_ms);
     if (key == NULL) return false;
+    removed_key_keep_earlier(state, key->name);
     sleeper_delete(state, key,
                    saved_files_has_versions(key->files)
                        ? "it was not used for on_demand.expire_ms; its saved files are deleted"
@@ -127,6 +130,15 @@ static bool forget_deleted_key(struct state *state, struct key_table *table)
 {
     if (!is_deletion_old(table, state->steady_ms)) return false;
     key_table_forget_first_deleted(table);
+    return true;
+}
+
+static bool erase_removed_key(struct state *state, struct key_table *table)
+{
+    const struct key_record *key = removed_key_due(state, table->head->workload, state->steady_ms);
+    if (key == NULL) return false;
+    g_autofree char *name = g_strdup(key->name);
+    removed_key_purge(state, name);
     return true;
 }
 
@@ -162,7 +174,8 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
     static const key_timer timers[] = {
         service_restore_advance, wake_for_alarm,     advance_queue,        expire_key,
-        drop_receipts,           forget_deleted_key, free_discarded_state, offer_found_key};
+        drop_receipts,           forget_deleted_key, free_discarded_state, offer_found_key,
+        erase_removed_key};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */
     for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {

@@ -19,7 +19,9 @@
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_data.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts.h"
 #include <string.h>
 
@@ -327,7 +329,7 @@ static bool may_take_data(struct auth_context *auth, const char *name, const cha
     g_autoptr(GPtrArray) tables = key_tables_named(auth->state, name);
     EACH_POINTER (const struct key_table, table, tables) {
         const Brood__KeyTable *head = table->head;
-        if (head->kind == TABLE(SLEEPERS)) continue;
+        if (head->kind == TABLE(SLEEPERS) || table == removed_keys_of(auth->state, name)) continue;
         if (application != NULL && strcmp(head->application, application) != 0) continue;
         if (head->kind == TABLE(FOUND_FILES)) {
             if (state_workload(auth->state, name) != NULL || token_allows_all(auth->token, DEPLOY))
@@ -855,6 +857,9 @@ static bool may_request_key(struct auth_context *auth, const Brood__Command *com
     Brood__Rule__Right right =
         request->kind != BROOD__KEY_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL;
     if (!access_name(auth->state, auth->token, right, request->service, auth->fault)) return false;
+    if (request->kind == BROOD__KEY_REQUEST__KIND__PURGE &&
+        state_key_table(auth->state, request->service) == NULL)
+        return may_take_data(auth, request->service, NULL);
     g_autofree char *name = key_name(request->service, request->key);
     return may_give_parameters(auth, name, PARAMETERS_OF(request));
 }

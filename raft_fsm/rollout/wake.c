@@ -7,6 +7,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/removed_keys.h"
 
 static bool refuse_at_limit(const struct workload *service, const char *limit, uint64_t value,
                             struct fault *fault)
@@ -48,7 +49,8 @@ bool key_check_record(const struct state *state, const struct workload *service,
                          service->name);
     if (!check_key(service, key, !key_exists(state, name), fault)) return false;
     if (is_awake(state, name)) return true;
-    if (state_child(state, name) != NULL && state_sleeper(state, name) != NULL)
+    if (state_child(state, name) != NULL &&
+        (state_sleeper(state, name) != NULL || state_removed_key(state, name) != NULL))
         return fault_set(fault, FAULT_UNAVAILABLE, "",
                          "the worker's process from before its removal is still stopping");
     struct capacity_request room = {service->wanted->spec->application, .field = ""};

@@ -69,7 +69,7 @@ static const char *check_key(const Brood__SnapshotKey *message)
 {
     struct fault fault;
     g_autofree char *service = key_name_service(message->name);
-    bool has_keys = message->kind == TABLE(SLEEPERS) || message->kind == TABLE(REMOVED_KEYS);
+    bool has_keys = message->kind != TABLE(REMOVED_CHILDREN) && message->kind != TABLE(FOUND_FILES);
     if (has_keys && g_strcmp0(service, message->workload) != 0)
         return "a key does not have the name of a worker";
     if (message->rare != NULL && message->rare->data != NULL)

@@ -7,6 +7,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/versions.h"
 #include <string.h>
 
@@ -135,6 +136,7 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
     MESSAGE_BORROW(&kept, parameters, rare);
     kept.parameters_index = rare->parameters_index;
     kept.restore_error = rare->restore_error;
+    if (earlier_key_of(state, rare) != NULL) kept.earlier_key = rare->earlier_key;
     if (rare->restore_error != NULL) kept.undone_index = rare->undone_index;
     if (rare->killed_index > worker->epoch) {
         kept.killed_index = rare->killed_index;
@@ -149,10 +151,10 @@ static Brood__ChildRare *lasting_rare_fields(const struct state *state,
         kept.handoff_error = rare->handoff_error;
     }
     if (rare->failed_ms + RECENT_MS > state->steady_ms) kept.failed_ms = rare->failed_ms;
-    bool is_needed = kept.worker_failure != NULL || kept.failed_ms != 0 ||
-                     kept.stopped_by_supervisor || kept.move_to != NULL || kept.recovery != NULL ||
-                     kept.conflict_state != NULL || kept.n_joined > 0 || kept.killed_index != 0 ||
-                     kept.incident != NULL || kept.n_parameters > 0 ||
+    bool is_needed = kept.worker_failure != NULL || kept.earlier_key != NULL ||
+                     kept.failed_ms != 0 || kept.stopped_by_supervisor || kept.move_to != NULL ||
+                     kept.recovery != NULL || kept.conflict_state != NULL || kept.n_joined > 0 ||
+                     kept.killed_index != 0 || kept.incident != NULL || kept.n_parameters > 0 ||
                      copy_has_failed(rare->copy_state) || kept.restore_error != NULL ||
                      kept.trial != NULL;
     return is_needed ? message_copy(&kept.base) : NULL;
@@ -164,7 +166,7 @@ static const char *last_node(const struct child_record *worker)
     return worker->node != NULL ? worker->node : worker->previous_node;
 }
 
-void sleeper_store(struct state *state, const struct child_record *worker)
+struct key_record *key_of_worker(const struct state *state, const struct child_record *worker)
 {
     struct key_record *key = key_record_new(worker->name);
     bool is_asleep = child_is_asleep(worker);
@@ -190,7 +192,12 @@ void sleeper_store(struct state *state, const struct child_record *worker)
         key->data = message_copy(&worker->rare->data->base);
         if (worker->node != NULL) key->data->provisional = false; /* it may have started */
     }
-    key_table_put(state_key_table(state, worker->spec->service), key);
+    return key;
+}
+
+void sleeper_store(struct state *state, const struct child_record *worker)
+{
+    key_table_put(state_key_table(state, worker->spec->service), key_of_worker(state, worker));
 }
 
 void sleepers_unload(struct state *state)
@@ -422,6 +429,7 @@ static const char *check_table(const struct state *state, const struct key_table
     EACH_CHILD (worker, walk_service_children(state, service->name, NULL)) {
         if (!worker->is_worker || worker->removing) continue;
         if (key_table_get(table, worker->name) != NULL) return "a key is both awake and asleep";
+        if (state_removed_key(state, worker->name) != NULL) return "a removed key is awake";
         counted.awake += 1;
         if (worker_holds_place(worker)) holders += 1;
         if (child_awaits_restore(worker) && table->head->restore != NULL)
@@ -430,6 +438,7 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.receipt_bytes += stored_state_receipt_bytes(worker->stored);
     }
     EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
+        if (state_removed_key(state, key->name) != NULL) return "a removed key is asleep";
         counted.asleep += 1;
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
         counted.receipt_bytes += stored_state_receipt_bytes(key->stored);

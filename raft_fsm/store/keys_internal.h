@@ -41,6 +41,8 @@ void keys_index_crowded(struct state *state, struct key_table *table);
 const struct child_record *sleeper_load(struct state *state, const char *name);
 /* Turns every child that is asleep into a key record. */
 void sleepers_unload(struct state *state);
+/* The key record of a worker, which is in no table yet. */
+struct key_record *key_of_worker(const struct state *state, const struct child_record *worker);
 /* Stores the key record of a worker whose child record the caller is about to remove. */
 void sleeper_store(struct state *state, const struct child_record *worker);
 /* Deletes a sleeper with its state, and adds an event. `reason` may be NULL. */

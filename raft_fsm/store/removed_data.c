@@ -5,6 +5,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/versions.h"
 #include <string.h>
@@ -163,7 +164,8 @@ void removed_data_update_state(struct state *state, const struct child_record *c
     struct key_table *table = keeper_of(state, child);
     struct key_record *record = key_copy(key_table_get(table, child->name));
     key_write_state(state, record, child->stored);
-    if (child->is_worker) record->wake_at_ms = sleeper_wake_at_ms(state, child->stored);
+    if (child->is_worker && table->head->kind != TABLE(REMOVED_SINGLY))
+        record->wake_at_ms = sleeper_wake_at_ms(state, child->stored);
     key_table_put(table, record);
 }
 
@@ -235,11 +237,24 @@ bool state_key_exists(const struct state *state, const char *name, uint64_t crea
 
 /* ---------------------------------------------------------------- workloads */
 
+/* The keys that were removed singly stay with their service, under its newest spec. */
+static void refile_removed_keys(struct state *state, const struct workload *old,
+                                const struct workload *next)
+{
+    struct key_table *table =
+        removed_table(state, old->name, old->wanted->spec->application, TABLE(REMOVED_SINGLY));
+    if (table == NULL || old->wanted->count != COUNT_ON_DEMAND) return;
+    g_tree_steal(state->keys->removed, table->head);
+    MESSAGE_SET(table->head, removed_ms, state->steady_ms);
+    file_table(state, table, next);
+}
+
 void removed_data_follow(struct state *state, const struct workload *old,
                          const struct workload *next)
 {
     const char *application = next->wanted->spec->application;
     if (old != NULL && strcmp(old->wanted->spec->application, application) == 0) return;
+    if (old != NULL) refile_removed_keys(state, old, next);
     struct key_table *table = NULL;
     if (next->wanted->count != COUNT_ON_DEMAND && old != NULL) table = children_table(state, old);
     else if (next->wanted->count == COUNT_ON_DEMAND && old == NULL)
@@ -257,6 +272,7 @@ void removed_data_follow(struct state *state, const struct workload *old,
 
 void removed_data_end_workload(struct state *state, const struct workload *workload)
 {
+    refile_removed_keys(state, workload, workload);
     struct key_table *table = state_key_table(state, workload->name);
     if (table != NULL) {
         g_tree_remove(state->keys->crowded, workload->name);
@@ -278,7 +294,9 @@ bool removed_data_check(const struct state *state, const Brood__ChildSpec *spec,
                         const char *field, struct fault *fault)
 {
     const struct workload *old = state_workload(state, spec->name);
-    bool has_data = removed_table_for(state, spec->name, spec->application, count) != NULL;
+    bool has_data = removed_table_for(state, spec->name, spec->application, count) != NULL ||
+                    (count == COUNT_ON_DEMAND && removed_table(state, spec->name, spec->application,
+                                                               TABLE(REMOVED_SINGLY)) != NULL);
     if (old != NULL && has_data && strcmp(old->wanted->spec->application, spec->application) != 0)
         return fault_set(fault, FAULT_CONFLICT, field,
                          "cannot move '%s': the application '%s' still has the data of a removed "
@@ -328,7 +346,7 @@ void removed_data_purge(struct state *state, const char *workload, const char *a
 bool removed_table_is_orphaned(const struct state *state, const struct key_table *table)
 {
     const Brood__KeyTable *head = table->head;
-    if (head->kind == TABLE(SLEEPERS) || head->kind == TABLE(FOUND_FILES)) return false;
+    if (head->kind != TABLE(REMOVED_KEYS) && head->kind != TABLE(REMOVED_CHILDREN)) return false;
     const struct workload *workload = state_workload(state, head->workload);
     if (workload == NULL) return true;
     const struct revision *wanted = workload->wanted;
@@ -358,6 +376,12 @@ uint64_t removed_table_kept_ms(const struct state *state, const struct key_table
 static bool is_expired(const struct state *state, const struct key_table *table)
 {
     const Brood__KeyTable *head = table->head;
+    /* The timers of a service that exists delete these keys one at a time. */
+    if (head->kind == TABLE(REMOVED_SINGLY) && table != removed_keys_of(state, head->workload)) {
+        struct name_cursor keys = name_set_end(table->indexes[KEYS_WITHOUT_ALARM]);
+        const struct key_record *last = key_of_name(name_cursor_previous(&keys));
+        return last == NULL || last->used_ms <= state->steady_ms;
+    }
     if (!head->has_removed_ms || !removed_table_is_orphaned(state, table)) return false;
     if (state_change(state, head->workload) != NULL) return false; /* it may create the name */
     uint64_t kept_ms = removed_table_has_data(table) ? removed_table_kept_ms(state, table)

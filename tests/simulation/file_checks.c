@@ -437,7 +437,9 @@ static void check_adopted_versions(const struct state *state)
 /* A key that is deleted during a recovery loses the versions that it has already got back. */
 static void follow_removal(const Brood__KeyRequest *request)
 {
-    if (request->kind != BROOD__KEY_REQUEST__KIND__REMOVE) return;
+    if (request->kind != BROOD__KEY_REQUEST__KIND__REMOVE &&
+        request->kind != BROOD__KEY_REQUEST__KIND__PURGE)
+        return;
     g_autofree char *name = key_name(request->service, request->key);
     promise_of(name)->committed = NULL;
 }

@@ -401,9 +401,17 @@ static void request_worker(void *data)
     command->key_request = request;
     request->service = g_strdup(SERVICE_ON_DEMAND);
     request->key = g_strdup_printf("%u", draw(3));
-    bool removes = draw(10) == 0;
-    if (removes) request->kind = BROOD__KEY_REQUEST__KIND__REMOVE;
-    set_key(command, "%s worker %s", removes ? "remove" : "wake", request->key);
+    static const Brood__KeyRequest__Kind rare[] = {
+        BROOD__KEY_REQUEST__KIND__REMOVE, BROOD__KEY_REQUEST__KIND__REMOVE,
+        BROOD__KEY_REQUEST__KIND__PURGE, BROOD__KEY_REQUEST__KIND__BRING_BACK,
+        BROOD__KEY_REQUEST__KIND__BRING_BACK};
+    unsigned dice = draw(30);
+    if (dice < G_N_ELEMENTS(rare)) request->kind = rare[dice];
+    set_key(command, "%s worker %s",
+            protobuf_c_enum_descriptor_get_value(&brood__key_request__kind__descriptor,
+                                                 (int)request->kind)
+                ->name,
+            request->key);
     workload_submit(command, NULL, NULL);
     world_in(random_below(RANDOM_WORKLOAD, GAP), NULL, request_worker, NULL, data);
 }

@@ -27,6 +27,7 @@
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/child_files.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/views/removed_workloads.h"
 #include <inttypes.h>
 
@@ -151,7 +152,7 @@ static bool try_command(struct request *request, const struct state *state, stru
     struct replacement *replacement = request->data;
     Brood__ReplaceFiles *replace = replacement->command;
     g_autoptr(child_scope) child = find_target(state, replace->name);
-    MESSAGE_SET(replace, files_id, child != NULL ? child_files_id(child) : state_index(state));
+    MESSAGE_SET(replace, files_id, child != NULL ? child_files_id(child) : state_inherited_files_id(state, replace->name) ?: state_index(state));
     MESSAGE_SET(replace, base_id, state_index(state) << OBJECT_INDEX_SHIFT);
     Brood__Caller caller = auth_caller(request);
     Brood__Command *command = COMMAND(REPLACE_FILES, .replace_files = replace);

@@ -15,7 +15,6 @@ from tests.system.pressure.operations import (
     BrowseVersions,
     Launch,
     Release,
-    RemoveKey,
     Rollback,
     SetSecret,
 )
@@ -163,12 +162,6 @@ def computation_is_ended_as_idle(setting, load):
 def rolled_back_release_leaves_users_damaged(setting, release):
     """A key that was ready counts as having served, so its files are not put back."""
     return setting.kind == SITE and release.defect == "damage"
-
-
-@known_fault({RETENTION}, r"user\d+ has lost", Setting(SITE), RemoveKey())
-def removed_key_is_erased_without_purge(setting, removal):
-    """The command prints only that the key was removed."""
-    return True
 
 
 @known_fault({RETENTION}, "rollback exits with 4", Setting(SITE), Rollback(25))

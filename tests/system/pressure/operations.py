@@ -2,7 +2,6 @@
 data is audited after every step, so an operation checks only what it alone can know."""
 
 import contextlib
-import re
 import time
 import typing
 
@@ -12,7 +11,6 @@ from tests.system.pressure.service import Service
 from tests.system.pressure.setting import ROOM, SITE
 
 STALL_S = 4
-SAYS_THAT_DATA_GOES = re.compile(r"(deleted|erased|expires?) (at|in|after)|kept (for|until)|erase")
 
 
 def prepare(cluster, are_asleep):
@@ -134,7 +132,7 @@ class Prune(typing.NamedTuple):
 
 
 class RemoveKey(typing.NamedTuple):
-    """Without --purge."""
+    """Without --purge, and by mistake."""
 
     is_asleep: bool = False
 
@@ -146,9 +144,11 @@ class RemoveKey(typing.NamedTuple):
         service = cluster.service
         keys = service.new_keys("user", 1)
         service.put_to_sleep(keys * self.is_asleep)
-        _, output = service.brood("rm", f"{service.name}/{keys[0]}")
-        if SAYS_THAT_DATA_GOES.search(output):
-            service.forget(keys[0])
+        name = f"{service.name}/{keys[0]}"
+        _, output = service.brood("rm", name)
+        require(f"brood rollback {name}" in output, Property.RETENTION, f"rm says: {output}")
+        code, output = service.brood("rollback", name)
+        require(code == 0, Property.RETENTION, f"the key does not return: {output}")
         service.audit(keys)
 
 

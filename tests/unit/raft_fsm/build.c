@@ -152,6 +152,13 @@ Brood__Command *key_request(const char *key, bool removes)
     return command;
 }
 
+Brood__Command *key_request_of(const char *key, Brood__KeyRequest__Kind kind)
+{
+    Brood__Command *command = key_request(key, false);
+    command->key_request->kind = kind;
+    return command;
+}
+
 Brood__Command *put_member(const char *group, const char *name, bool leave)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_MEMBER);

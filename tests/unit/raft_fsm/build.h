@@ -64,6 +64,9 @@ void ck_snapshot_is_complete(const struct state *state);
 Brood__Command *put_child(const char *name, const char *program);
 Brood__Command *child_request(const char *name, Brood__ChildRequest__Kind kind, const char *node);
 Brood__Command *key_request(const char *key, bool removes); /* of the service "web" */
+Brood__Command *key_request_of(const char *key, Brood__KeyRequest__Kind kind);
+#define PURGE_KEY(key) key_request_of(key, BROOD__KEY_REQUEST__KIND__PURGE)
+#define BRING_BACK(key) key_request_of(key, BROOD__KEY_REQUEST__KIND__BRING_BACK)
 Brood__Command *advance_keys(const char *service);
 Brood__Command *put_member(const char *group, const char *name, bool leave);
 Brood__Command *put_name(const char *name, const char *address, int64_t ttl_ms);

@@ -377,13 +377,29 @@ START_TEST(a_key_that_was_created_again_gets_the_files_of_its_last_life)
 {
     COPY former = use_on("n1");
     back_up();
-    DO(key_request("a", true));
+    DO(PURGE_KEY("a"));
     COPY latest = use_on("n2");
     recover_with(_i == 0 ? latest : NULL, former, _i == 0 ? NULL : latest);
     expect_key(_i == 0 ? latest : NULL, _i == 0 ? NULL : "n2");
     expect_identity(latest);
     ck_assert_ptr_nonnull(state_sleeper(state, KEY));
     ck_assert_int_eq(verdict_on("n1", former), VERDICT(ERASE));
+}
+END_TEST
+
+/* The backup is from before the removal or after it, and the key is created anew or brought back.
+ */
+START_TEST(a_removed_key_that_has_run_again_gets_its_newest_files)
+{
+    COPY former = use_on("n1");
+    if ((_i & 1) == 0) back_up();
+    DO(key_request("a", true));
+    if (_i & 1) back_up();
+    if (_i & 2) DO(BRING_BACK("a"));
+    COPY latest = use_on("n2");
+    recover_with(latest, former, NULL);
+    expect_key(latest, NULL);
+    expect_identity(latest);
 }
 END_TEST
 
@@ -603,6 +619,7 @@ Suite *suite_file_adoption(void)
                    a_key_gets_its_later_versions_although_the_backup_has_its_worker_being_removed);
     tcase_add_test(tests, an_assignment_in_the_backup_ends_when_a_later_copy_is_reported);
     tcase_add_loop_test(tests, a_key_that_was_created_again_gets_the_files_of_its_last_life, 0, 2);
+    tcase_add_loop_test(tests, a_removed_key_that_has_run_again_gets_its_newest_files, 0, 4);
     tcase_add_test(tests, a_key_that_is_requested_early_waits_for_the_store_and_all_nodes);
     tcase_add_loop_test(tests, a_running_key_gets_its_earlier_versions_and_continues_to_save, 0, 2);
     tcase_add_loop_test(tests, an_adoption_that_a_backup_has_interrupted_is_repeated, 0, 2);

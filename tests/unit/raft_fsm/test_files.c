@@ -747,15 +747,16 @@ static size_t count_lists(void)
     return count;
 }
 
-START_TEST(a_deleted_key_is_erased_and_its_successor_starts_empty)
+START_TEST(a_purged_key_is_erased_and_its_successor_starts_empty)
 {
     DO(replace_files(state, "web/b", ++last_object));
     uint64_t object = save(KEY), index = state_index(state);
     ck_assert_uint_eq(count_lists(), 2);
     message_autofree Brood__FilesCopy *copy = copy_of(KEY);
     message_autofree Brood__Command *late = next_save(KEY);
-    DO(key_request("a", true));
+    DO(PURGE_KEY("a"));
     ck_assert_uint_gt(state_sweep_index(state), index);
+    ck_assert_uint_eq(state_purge_index(state), state_index(state));
     DO(key_request("a", false));
     ck_assert_int_eq(try_save(late), SAVE_RESULT(FENCED));
     DO(with_saves(report(state, KEY, BROOD__CHILD_STATE__STOPPED, true), NULL));
@@ -766,7 +767,7 @@ START_TEST(a_deleted_key_is_erased_and_its_successor_starts_empty)
     ck_assert_uint_eq(count_lists(), 1);
 
     index = state_index(state);
-    DO(key_request("b", true));
+    DO(PURGE_KEY("b"));
     g_autoptr(GPtrArray) changes = state_object_changes(state, index);
     ck_assert_uint_eq(changes->len, 1);
 
@@ -954,7 +955,7 @@ Suite *suite_files(void)
     tcase_add_loop_test(tests, a_restore_waits_for_the_final_save_and_keeps_it, 0, 3);
     tcase_add_loop_test(tests, the_restore_of_a_service_accounts_for_each_key_that_it_has_stopped,
                         0, 3);
-    tcase_add_test(tests, a_deleted_key_is_erased_and_its_successor_starts_empty);
+    tcase_add_test(tests, a_purged_key_is_erased_and_its_successor_starts_empty);
     tcase_add_test(tests, a_key_whose_files_become_local_starts_with_its_newest_version);
     tcase_add_loop_test(
         tests, a_rollback_from_disposable_files_continues_them_only_on_the_same_node, 0, 2);

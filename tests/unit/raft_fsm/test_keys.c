@@ -292,6 +292,7 @@ START_TEST(the_receipts_of_a_deleted_key_are_kept_for_a_limited_time)
     store_receipt("a");
     if (_i == 1) complete(name_of("a"));
     DO(key_request("a", true));
+    finish_stops();
     ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, RECEIPT_RECORD_SIZE);
     run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MIN_MS - 1);
     DO(key_request("a", false));
@@ -721,11 +722,71 @@ START_TEST(the_keys_of_a_removed_service_expire_if_its_spec_says_so_but_not_befo
 }
 END_TEST
 
+START_TEST(a_removed_key_can_be_brought_back_until_its_deadline)
+{
+    deploy(web_with(1, ON_DEMAND));
+    DO(replace_state("a", "\"confidential\""));
+    DO(key_request("a", true));
+    ck_assert_str_eq(state_of(name_of("a")), "-");
+    uint64_t deadline_ms = state_steady_ms(state) + LIMIT_RETENTION_DEFAULT_MS;
+    DO(put_settings("{'retention_ms':1000}")); /* the deadline has been named */
+    run_timers(deadline_ms - 1 + (uint64_t)_i);
+    if (_i == 0) DO(BRING_BACK("a"));
+    else REFUSED(BRING_BACK("a"), NOT_FOUND);
+    ck_assert_str_eq(state_of(name_of("a")), _i == 0 ? "\"confidential\"" : "-");
+    ck_assert(snapshot_has("confidential") == (_i == 0));
+}
+END_TEST
+
+START_TEST(a_key_that_is_created_anew_and_expires_does_not_take_the_removed_one_with_it)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'expire_ms':60000}"));
+    DO(replace_state("a", "1"));
+    DO(key_request("a", true));
+    for (int round = 0; round <= _i; round++) {
+        DO(replace_state("a", "2"));
+        run_timers(state_steady_ms(state) + 61000);
+        ck_assert_str_eq(state_of(name_of("a")), "-");
+    }
+    DO(BRING_BACK("a"));
+    ck_assert_str_eq(state_of(name_of("a")), "1");
+    REFUSED(BRING_BACK("a"), CONFLICT);
+}
+END_TEST
+
+START_TEST(a_purge_erases_a_key_that_was_removed_alone_or_with_its_service)
+{
+    deploy(web_with(1, ON_DEMAND));
+    DO(replace_state("a", "\"confidential\""));
+    DO(replace_state("b", "1"));
+    if (_i & 1) DO(key_request("a", true));
+    if (_i & 2) deploy(WEB("'remove'"));
+    DO(PURGE_KEY("a"));
+    ck_assert(!snapshot_has("confidential"));
+    REFUSED(PURGE_KEY("a"), NOT_FOUND);
+}
+END_TEST
+
+START_TEST(removed_keys_are_limited_like_the_others)
+{
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_workers':1,'max_running':1}"));
+    DO(replace_state("a", "1"));
+    DO(key_request("a", true));
+    DO(replace_state("b", "2"));
+    REFUSED(BRING_BACK("a"), THROTTLED);
+    REFUSED(key_request("b", true), LIMIT);
+    DO(PURGE_KEY("b"));
+    DO(BRING_BACK("a"));
+}
+END_TEST
+
 static Brood__Command *random_command(GRand *random)
 {
     const char key[] = {(char)g_rand_int_range(random, 'a', 'd'), '\0'}, *name = name_of(key);
     int dice = g_rand_int_range(random, 0, 5);
-    switch (g_rand_int_range(random, 0, 16)) {
+    switch (g_rand_int_range(random, 0, 17)) {
+    case 16:
+        return dice == 0 ? PURGE_KEY(key) : dice < 3 ? key_request(key, true) : BRING_BACK(key);
     case 0:
     case 1: return key_request(key, dice == 0);
     case 2: return replace_state(key, dice == 0 ? NULL : "12");
@@ -817,6 +878,8 @@ START_TEST(parameters_last_as_long_as_their_key)
     bring_up(name_of("a"));
 
     DO(key_request("a", true));
+    REFUSED(request_with_build("a", "two"), UNAVAILABLE); /* its last writes must be kept first */
+    finish_stops();
     DO(request_with_build("a", "two"));
     ck_assert_str_eq(build_of("a"), "two");
 }
@@ -867,6 +930,8 @@ START_TEST(a_key_keeps_its_blob_while_it_sleeps_and_while_its_removal_can_be_und
     DO(rollback_request("web", 0));
     settle();
     DO(key_request("a", true));
+    REFUSED(delete_blob(second), CONFLICT);
+    DO(PURGE_KEY("a"));
     DO(delete_blob(second));
 }
 END_TEST
@@ -987,6 +1052,12 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests, a_rollback_discards_the_returning_state_only_on_request, 0, SHAPES);
     tcase_add_loop_test(tests, a_plan_counts_the_keys_and_says_what_becomes_of_the_data, 0, SHAPES);
     tcase_add_test(tests, a_rollback_to_a_shorter_expiry_begins_a_new_period);
+    tcase_add_loop_test(tests, a_removed_key_can_be_brought_back_until_its_deadline, 0, 2);
+    tcase_add_loop_test(
+        tests, a_key_that_is_created_anew_and_expires_does_not_take_the_removed_one_with_it, 0, 2);
+    tcase_add_loop_test(tests, a_purge_erases_a_key_that_was_removed_alone_or_with_its_service, 0,
+                        4);
+    tcase_add_test(tests, removed_keys_are_limited_like_the_others);
     tcase_add_loop_test(tests, only_a_purge_deletes_the_state_of_a_removed_workload, 0, SHAPES);
     tcase_add_loop_test(
         tests,

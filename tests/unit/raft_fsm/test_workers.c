@@ -146,10 +146,10 @@ START_TEST(a_removal_keeps_the_state_that_is_handed_off)
 }
 END_TEST
 
-START_TEST(a_deleted_key_is_not_asked_for_its_state)
+START_TEST(a_removed_key_is_asked_for_its_state_unless_it_is_purged)
 {
-    DO(key_request("a", true));
-    ck_assert(worker("a")->want_down && !child_owes_handoff(worker("a")));
+    DO(_i == 0 ? key_request("a", true) : PURGE_KEY("a"));
+    ck_assert(worker("a")->want_down && child_owes_handoff(worker("a")) == (_i == 0));
 }
 END_TEST
 
@@ -317,7 +317,7 @@ Suite *suite_workers(void)
     tcase_add_loop_test(tests, a_key_remembers_that_its_idle_stop_failed, 0, 2);
     tcase_add_test(tests, a_worker_stays_awake_while_a_rollout_watches_it);
     tcase_add_loop_test(tests, a_removal_keeps_the_state_that_is_handed_off, 0, 2);
-    tcase_add_test(tests, a_deleted_key_is_not_asked_for_its_state);
+    tcase_add_loop_test(tests, a_removed_key_is_asked_for_its_state_unless_it_is_purged, 0, 2);
     tcase_add_test(tests, a_worker_that_wakes_during_a_canary_is_updated_only_after_the_promotion);
     tcase_add_test(tests, a_release_neither_fails_for_deleted_workers_nor_creates_them_again);
     tcase_add_test(tests, a_restart_can_discard_the_states_of_sleeping_workers);

@@ -106,7 +106,7 @@ def test_a_new_key_starts_without_the_files_of_a_deleted_one(cluster):
     assert append(cluster, "b") == "ab"
     assert unused(cluster) == []
 
-    cluster.api("DELETE", KEY, status=(200, 202, 204))
+    cluster.api("DELETE", KEY + "?purge", status=(200, 202, 204))
     wait_until("the worker is gone", lambda: not cluster.children())
     assert [item["kind"] for item in unused(cluster)][:3] == ["data", "logs", "directory"]
     assert append(cluster, "c") == "c"

@@ -88,6 +88,7 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster, mode):
 
     for name in names.values():
         cluster.api("DELETE", child_path(name) + "?wait", status=(200, 204))
+    assert cluster.run("rm", "--purge", *names.values()).returncode == 0
     if mode == "saved":
         wait_until("the copies are erased", lambda: not any(home.exists() for home in homes))
         return

@@ -274,7 +274,7 @@ def test_the_bucket_supplies_the_newest_complete_version_but_not_a_rehearsals(cl
                 finish_recovery(cluster, "n1", "n2")
                 assert {name: read(cluster, name) for name in expected} == expected
                 write(cluster, "room/changed", node)
-                cluster.api("DELETE", "/v1/services/room/workers/new", status=(200, 202))
+                cluster.api("DELETE", "/v1/services/room/workers/new?purge", status=(200, 202))
             finally:
                 agent.stop()
             assert stored.keys() <= s3.objects().keys(), "no node of the backup has returned"

@@ -159,3 +159,71 @@ def test_a_service_is_renamed_by_copying_its_keys(cluster):
     assert download(cluster, "book/k99") == {"page": b"99"}
     check(cluster, DONE, "start", "book/ann")
     wait_found(cluster, "book/ann", "one")
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_removed_key_is_brought_back_with_its_last_writes(cluster):
+    deploy(cluster, user=USER, channel=True)
+    set_state(cluster, "wiki/ann", {"visits": 3})
+    check(cluster, DONE, "start", "wiki/ann")
+    put(cluster, "wiki/ann", "replace&wait", archive({"page": b"one"}))
+    wait_found(cluster, "wiki/ann", "one")
+    page_of(cluster, "wiki/ann").write_text("last words")
+    said = says(cluster, DONE, "to bring it back: brood rollback wiki/ann", "rm", "wiki/ann")
+    assert "kept until 20" in said and not keys(cluster, "wiki")
+    check(cluster, NOT_FOUND, "child", "files", "ls", "wiki/ann")
+
+    visitor = holder(cluster, "visitor", "call application:docs")
+    path = "/v1/services/wiki/workers/ann"
+    cluster.api("PUT", path + "?undo_removal", None, 403, headers=visitor)
+    says(cluster, DONE, "brought back", "rollback", "wiki/ann")
+    assert keys(cluster, "wiki")["ann"]["asleep"]
+    assert download(cluster, "wiki/ann") == {"page": b"last words"}
+    assert state_of(cluster, "wiki/ann") == {"visits": 3}
+    check(cluster, CONFLICT, "rollback", "wiki/ann")
+
+    assert cluster.api("DELETE", path + "?wait")["kept"]["advice"] == "brood rollback wiki/ann"
+    check(cluster, DONE, "rm", "--purge", "wiki/ann")
+    assert not objects_of(cluster, "wiki/ann") and not copies_of(cluster, "wiki/ann")
+    check(cluster, NOT_FOUND, "rollback", "wiki/ann")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_key_that_is_created_anew_starts_empty_and_neither_is_lost(cluster):
+    deploy(cluster)
+    put(cluster, "wiki/ann", "", archive({"page": b"one"}))
+    check(cluster, DONE, "start", "wiki/ann")
+    page_of(cluster, "wiki/ann").write_text("old")
+    directory = page_of(cluster, "wiki/ann").parent
+    check(cluster, DONE, "rm", "wiki/ann", "--no-wait")
+    check(cluster, DONE, "start", "wiki/ann")
+    wait_found(cluster, "wiki/ann", "")
+    (directory / "page").write_text("new")
+
+    said = says(cluster, DONE, "brought back", "rollback", "wiki/ann")
+    wait_found(cluster, "wiki/ann", "old")
+    undo = next(line for line in said.splitlines() if "--undo" in line).split("brood ")[1]
+    check(cluster, DONE, *undo.split())
+    wait_found(cluster, "wiki/ann", "new")
+    assert not cluster.problems("warning")
+    assert len(list(cluster.agent_directory("n1").rglob("page"))) == 1
+
+    check(cluster, DONE, "rm", "wiki/ann")
+    put(cluster, "wiki/ann", "", archive({"page": b"uploaded"}))
+    assert download(cluster, "wiki/ann") == {"page": b"uploaded"}
+    check(cluster, DONE, "rollback", "wiki/ann")
+    assert download(cluster, "wiki/ann") == {"page": b"new"}
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_removed_key_is_erased_at_its_deadline(cluster):
+    check(cluster, DONE, "cluster", "set", "--retention", "1s")
+    deploy(cluster)
+    put(cluster, "wiki/ann", "", archive({"page": b"one"}))
+    check(cluster, DONE, "start", "wiki/ann")
+    check(cluster, DONE, "rm", "wiki/ann")
+    wait_until(
+        "nothing is left",
+        lambda: not objects_of(cluster, "wiki/ann") + copies_of(cluster, "wiki/ann"),
+    )
+    check(cluster, NOT_FOUND, "rollback", "wiki/ann")

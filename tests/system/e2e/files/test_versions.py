@@ -297,7 +297,7 @@ def test_changes_that_cannot_be_saved_are_not_dropped_without_a_word(cluster):
 
     # The copy that was set aside goes with the key.
     assert traces(cluster, "wiki/ann", b"unsaved unsaved")
-    check(cluster, DONE, "rm", "wiki/ann")
+    check(cluster, DONE, "rm", "--purge", "wiki/ann")
     wait_until("nothing is left", lambda: not traces(cluster, "wiki/ann", b"unsaved unsaved"), 60)
 
 
@@ -309,7 +309,7 @@ def traces(cluster, name, text):
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
-def test_files_outlast_a_release_and_a_removal_until_that_cannot_be_undone(cluster):
+def test_files_outlast_a_release_and_a_removal_until_they_are_purged(cluster):
     saves = {"interval": "1d", "keep": "0s"}
     deploy(cluster, saves=saves)
     put(cluster, "wiki/ann", "", archive({"page": b"page 0"}))
@@ -332,7 +332,7 @@ def test_files_outlast_a_release_and_a_removal_until_that_cannot_be_undone(clust
     cluster.apply([WIKI | {"name": "other"}], application="other")
     put(cluster, "other/bob", "", archive({"page": b"other"}))
     check(cluster, DONE, "start", "other/bob")
-    check(cluster, DONE, "rm", "other/bob")
+    check(cluster, DONE, "rm", "--purge", "other/bob")
     wait_until("that key is erased", lambda: not traces(cluster, "other/bob", b"other"), 60)
     check(cluster, DONE, "rollback", "docs")
     assert download(cluster, "wiki/ann") == {"page": b"page at the removal"}

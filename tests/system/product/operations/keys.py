@@ -158,10 +158,10 @@ def remove_and_restore_the_counters(model, dice):
 # ---------------------------------------------------------------- single keys
 
 
-def delete(model, targets):
+def delete(model, targets, *options):
     """Returns the step that deletes these keys of one service."""
     model.keys = [key for key in model.keys if key not in targets]
-    command = brood("rm", *map(str, targets))
+    command = brood("rm", *options, *map(str, targets))
     return Step(command, discards=list(map(str, targets)))
 
 
@@ -171,7 +171,19 @@ def create_and_delete_a_key(model, dice):
     model.keys.append(target)
     yield Step(brood("start", str(target)))
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
+    yield delete(model, [target], "--purge")
+    yield Step(call("delete_unused_data"), None)
+
+
+@operation(Kind.KEYS, "start", "rm", "rollback")
+def remove_a_key_by_mistake(model, dice):
+    target = Target(dice.choice((NOTES, SAVED, COUNTER)), model.unique("sleeper"))
+    model.keys.append(target)
+    yield Step(brood("start", str(target)))
     yield delete(model, [target])
+    model.keys.append(target)
+    yield Step(brood("rollback", str(target)))
+    yield delete(model, [target], "--purge")
     yield Step(call("delete_unused_data"), None)
 
 
