@@ -7004,7 +7004,7 @@ components:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "x-default": 10000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
         max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count. Earlier versions get what the directory leaves of this space."}
         keep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 7776000000, "x-default": 604800000, "description": "How far back the files and the stored state can be restored."}
-        durable_responses: {"type": "boolean", "x-default": false, "description": "Holds each response until the writes before it are saved."}
+        durable_responses: {"type": "boolean", "nullable": true, "description": "Holds each response and stored state until the writes before it are saved. The default is `true` with `channel`, and otherwise `false`."}
         exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
     ScaleRequest:
       type: "object"
@@ -7568,7 +7568,7 @@ components:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
         max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count. Earlier versions get what the directory leaves of this space."}
         keep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 7776000000, "description": "How far back the files and the stored state can be restored."}
-        durable_responses: {"type": "boolean", "description": "Holds each response until the writes before it are saved."}
+        durable_responses: {"type": "boolean", "nullable": true, "description": "Holds each response and stored state until the writes before it are saved. The default is `true` with `channel`, and otherwise `false`."}
         exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
     StoredSchedule:
       type: "object"

@@ -119,7 +119,8 @@ PROMISES = {
                 writes_through_a_mapping_are_saved""",
             "e2e/files/test_durable_responses.py": """
                 each_part_of_a_response_follows_a_save
-                acknowledged_writes_survive_a_killed_node""",
+                acknowledged_writes_survive_a_killed_node
+                by_default_no_state_is_committed_before_the_files""",
             "e2e/files/test_versions.py": """
                 a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes""",
         },

@@ -156,7 +156,7 @@ static void send_offer(struct watch *watch, bool is_stopping)
     MESSAGE_SET(&message, fence, child->fence);
     MESSAGE_SET(&message, port, child->port);
     MESSAGE_SET(&message, pass, child->pass);
-    MESSAGE_SET(&message, awaits_commits, spec_saves(spec)->durable_responses || spec->channel);
+    MESSAGE_SET(&message, awaits_commits, spec_has_durable_responses(spec) || spec->channel);
     MESSAGE_SET(&message, drain_ms, expose_drain_ms(spec));
     MESSAGE_SET(&message, stopping, is_stopping);
     route_message_send(watch->link->link, &message);

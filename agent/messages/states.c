@@ -58,7 +58,7 @@ struct entry {
     /* With durable responses. Saves of its files are numbered. */
     bool is_durable;
     uint64_t save_needed, save_begun, save_succeeded;
-    uint64_t changes_save;         /* the one that the pending changes need */
+    uint64_t changes_save;         /* the one that the pending changes need; 0: none */
     uint64_t save_ms;              /* the earliest time for the next one */
     struct files_save *files_save; /* in progress, or NULL */
 
@@ -128,25 +128,33 @@ static void call_back(void *data)
     }
 }
 
-/* The current line may depend on the files, so it needs a save that has not begun yet. */
-static void require_files_save(struct entry *entry)
+static bool awaits_files_save(const struct entry *entry)
 {
+    return entry->save_needed > entry->save_succeeded;
+}
+
+/* The current line may depend on the files, so it needs a save that has not begun yet. Returns the
+ * number of that save, or 0 if there is nothing to save. */
+static uint64_t require_files_save(struct entry *entry)
+{
+    if (!entry->is_durable) return 0;
+    if (!awaits_files_save(entry) &&
+        saves_are_empty(entry->states->saves, entry->name, entry->epoch))
+        return 0;
     entry->save_needed = entry->save_begun + 1;
+    return entry->save_needed;
 }
 
 /* `outcome` is that of the changes so far. */
 static enum write_outcome await_commit(struct entry *entry, enum write_outcome outcome,
                                        struct commit_wait *wait)
 {
-    if (outcome == WRITE_COMMITTED && entry->is_durable) outcome = WRITE_PENDING;
-    if (outcome != WRITE_PENDING || wait == NULL) return outcome;
+    if (outcome > WRITE_PENDING || wait == NULL) return outcome;
+    wait->files_save = require_files_save(entry);
+    if (outcome == WRITE_COMMITTED && wait->files_save == 0) return WRITE_COMMITTED;
     wait->position = state_writer_position(entry->writer);
     wait_in(wait, &entry->waits);
-    if (entry->is_durable) {
-        require_files_save(entry);
-        wait->files_save = entry->save_needed;
-        deadline_set(&entry->timer, 0);
-    }
+    if (wait->files_save != 0) deadline_set(&entry->timer, 0);
     return WRITE_PENDING;
 }
 
@@ -158,11 +166,6 @@ enum write_outcome states_await_commit(struct states *states, const char *name,
 }
 
 /* ------------------------------------------------------------------ saves of files */
-
-static bool awaits_files_save(const struct entry *entry)
-{
-    return entry->save_needed > entry->save_succeeded;
-}
 
 /* When the next save must begin; UINT64_MAX: none is needed, or one is in progress. */
 static uint64_t files_save_due_ms(const struct entry *entry)
@@ -177,7 +180,8 @@ static void follow_reading(struct entry *entry)
     if (!entry->is_durable) return;
     bool is_saving = entry->files_save != NULL && has_pending_changes(entry);
     bool is_about_to_send = entry->unsent.data != NULL && entry->states->has_leader;
-    channel_suspend_reading(entry->states->channels, entry->name, is_saving || is_about_to_send);
+    channel_suspend_reading(entry->states->channels, entry->name,
+                            entry->changes_save != 0 && (is_saving || is_about_to_send));
 }
 
 /* The waits that do not time out, and the changes, are served by a later save. */
@@ -215,6 +219,11 @@ static void on_files_saved(const char *error, void *data)
 static void begin_files_save(struct entry *entry)
 {
     entry->save_begun++;
+    /* Otherwise a busy child would always need the next check before the last one has ended. */
+    if (saves_are_empty(entry->states->saves, entry->name, entry->epoch)) {
+        complete_files_save(entry);
+        return;
+    }
     entry->files_save = g_new(struct files_save, 1);
     entry->files_save->entry = entry;
     saves_commit_now(entry->states->saves, entry->name, entry->epoch, on_files_saved,
@@ -648,7 +657,7 @@ static void on_attached(const struct channel_origin *origin, enum channel_mark m
     if (entry == NULL) return;
     cancel_calls(entry);
     const Brood__Assignment *assignment = manager_assignment(entry->states->manager, origin->name);
-    if (assignment != NULL && spec_saves(assignment->spec)->durable_responses)
+    if (assignment != NULL && spec_has_durable_responses(assignment->spec))
         entry->is_durable = true;
     if (assignment != NULL && assignment->on_trial)
         state_writer_begin_trial(entry->writer, spec_is_saved(assignment->spec));
@@ -656,6 +665,7 @@ static void on_attached(const struct channel_origin *origin, enum channel_mark m
     entry->state_is_queued = false;
     entry->restart_is_requested = false;
     state_writer_begin_process(entry->writer, mark);
+    require_files_save(entry); /* the first check is the slowest, so it overlaps with the start */
     update_and_report(entry);
 }
 
@@ -679,10 +689,8 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
     struct line_context context = {clock_boot_ms(), session_date_ms(states->session), origin->epoch,
                                    origin->incarnation};
     entry->line_outcome = state_writer_take_lines(entry->writer, lines, &context);
-    if (entry->is_durable && state_writer_position(entry->writer) > position) {
-        require_files_save(entry);
-        entry->changes_save = entry->save_needed;
-    }
+    if (state_writer_position(entry->writer) > position)
+        entry->changes_save = require_files_save(entry);
     EACH_ELEMENT (const struct channel_line, line, lines)
         if (line->role == LINE_WRITE && line->id != 0) begin_write(entry, origin, line->id);
     if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer) &&

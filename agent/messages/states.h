@@ -84,7 +84,8 @@ struct commit_wait {
     enum write_outcome outcome;
 };
 /* For a callback of the channel that handles a line from the child: returns the outcome of the
- * changes up to that line. With WRITE_PENDING, begins `wait`, unless that is NULL. */
+ * changes up to that line. With WRITE_PENDING, begins `wait`. If that is NULL, the files are not
+ * considered. */
 enum write_outcome states_await_commit(struct states *states, const char *name,
                                        struct commit_wait *wait);
 /* Does nothing unless it is waiting. */

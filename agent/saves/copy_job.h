@@ -50,7 +50,8 @@ struct copy_job {
     Brood__CopyRecord *record; /* each step keeps it up to date; NULL: there is none */
     struct copy_memory memory;
     atomic_bool cancelled;
-    void *owner; /* for the loop thread */
+    void *owner;     /* for the loop thread */
+    bool is_durable; /* for starts and checks: the child has durable responses */
 
     /* For requests. */
     char **servers, *cluster_id;

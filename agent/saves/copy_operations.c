@@ -172,6 +172,7 @@ static void begin_prepare(struct copy *copy)
     job->assignment = assignment_for_job(assignment);
     job->is_restart = manager_status(manager, copy->name)->incarnation > 1;
     job->is_local = !spec_is_saved(assignment->spec);
+    job->is_durable = spec_has_durable_responses(assignment->spec);
     job->saves = message_copy(&spec_saves(assignment->spec)->base);
     job->ownership = copy->start->ownership;
     job->guards_owner = data_directory_guards_owners(saves->options.tls != NULL);
@@ -473,6 +474,7 @@ static void begin_check(struct copy *copy)
     struct copy_job *job = begin_job(copy);
     if (assignment != NULL && spec_is_saved(assignment->spec))
         job->has_new_saves = copy_record_follow_spec(job->record, spec_saves(assignment->spec));
+    job->is_durable = assignment != NULL && spec_has_durable_responses(assignment->spec);
     job->is_final = copy_is_over(copy);
     copy->served = take_all_waiters(copy);
     if (!job->is_final) job->processes = find_processes(copy);

@@ -34,11 +34,9 @@ static void load_memory(struct copy_job *job)
     if (memory->index == NULL) memory->index = file_index_new();
     if (file_index_content(memory->index) != files_version_content(version))
         copy_record_doubt(job->record, version);
-    const Brood__Saves *saves = job->record->saves;
     if (job->is_final) g_clear_pointer(&memory->watch, file_watch_free);
     else if (memory->watch == NULL)
-        memory->watch =
-            file_watch_new(job->node->watcher, saves != NULL && saves->durable_responses);
+        memory->watch = file_watch_new(job->node->watcher, job->is_durable);
     else if (job->has_new_saves) file_watch_mark_all(memory->watch);
 }
 

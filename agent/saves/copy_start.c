@@ -382,7 +382,7 @@ static bool prepare(struct copy_job *job, GError **error)
                                .files = assignment->files,
                                .epoch = assignment->epoch,
                                .era_id = job->era_id,
-                               .is_durable = job->saves->durable_responses,
+                               .is_durable = job->is_durable,
                                .is_restart = job->is_restart,
                                .is_local = job->is_local};
     if (job->guards_owner && job->record == NULL && start.directory == COPY_DIRECTORY_FILLED &&

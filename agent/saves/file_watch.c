@@ -56,6 +56,7 @@ struct file_watch {
     GTree *taken;               /* only the comparison's thread uses it */
     bool has_writes, has_names; /* among `marks` */
     bool took_writes;
+    bool is_local; /* see file_system_is_local */
 };
 
 bool file_system_is_local(int file)
@@ -289,6 +290,11 @@ bool file_watch_add(struct file_watch *watch, int parent, const char *name, cons
 {
     struct file_watcher *watcher = watch->watcher;
     if (watch->state != WATCH_ACTIVE) return false;
+    /* On any file system, the kernel reports the names that this machine creates. */
+    if (!watch->is_local && *path != '\0') {
+        file_watch_abandon(watch);
+        return false;
+    }
     g_autofree char *reachable = g_strdup_printf("/proc/self/fd/%d/%s", parent, name);
     LOCK_SCOPE(&watcher->mutex);
     bool is_crowded = g_hash_table_size(watcher->watched) >= watch->inodes_max &&
@@ -298,6 +304,7 @@ bool file_watch_add(struct file_watch *watch, int parent, const char *name, cons
         return false;
     }
     uint32_t events = is_directory ? NAME_EVENTS | IN_ATTRIB | IN_DONT_FOLLOW : FILE_EVENTS;
+    if (*path == '\0') events |= IN_MOVE_SELF;
     int descriptor = inotify_add_watch(watcher->inotify, reachable, events);
     if (descriptor >= 0) return record(watch, descriptor, path, inode);
     if (errno != ENOENT) go_blind(watch, errno == ENOSPC); /* otherwise its parent has an event */
@@ -325,6 +332,18 @@ bool file_watch_has_new_names(struct file_watch *watch)
     LOCK_SCOPE(&watch->watcher->mutex);
     drain(watch->watcher);
     return watch->has_names;
+}
+
+bool file_watch_is_quiet(struct file_watch *watch)
+{
+    struct file_watcher *watcher = watch->watcher;
+    if (watch->state != WATCH_ACTIVE || g_tree_nnodes(watch->taken) > 0) return false;
+    if (!g_mutex_trylock(&watcher->mutex)) return false;
+    drain(watcher);
+    bool is_quiet = g_tree_nnodes(watch->marks) == 0 && watch->overflows == watcher->overflows &&
+                    g_hash_table_contains(watch->inodes, &(uint64_t){0});
+    g_mutex_unlock(&watcher->mutex);
+    return is_quiet;
 }
 
 void file_watch_mark_all(struct file_watch *watch)
@@ -368,7 +387,8 @@ static void take_marks(struct file_watch *watch)
 
 GTree *file_watch_take(struct file_watch *watch, int directory)
 {
-    if (watch->state == WATCH_ACTIVE && !file_system_is_local(directory)) file_watch_abandon(watch);
+    watch->is_local = file_system_is_local(directory);
+    if (!watch->is_local) file_watch_mark_all(watch);
     take_marks(watch);
     /* No file has the inode number 0. The watch is new if the directory has been replaced. */
     if (file_watch_add(watch, directory, ".", "", 0, true) || watch->state != WATCH_ACTIVE)

@@ -41,6 +41,9 @@ void file_watch_free(struct file_watch *watch);
 bool file_watch_has_writes(struct file_watch *watch);
 /* Whether a name has appeared or gone since file_watch_take. */
 bool file_watch_has_new_names(struct file_watch *watch);
+/* Whether the directory is watched, and nothing has been marked since file_watch_settle. Does not
+ * block: it may also return false while another thread is using the watcher. */
+bool file_watch_is_quiet(struct file_watch *watch);
 /* Marks the whole directory. */
 void file_watch_mark_all(struct file_watch *watch);
 /* Marks the files with these inode numbers (uint64_t), whose writes may cause no event. */

@@ -76,6 +76,17 @@ void saves_commit_now(struct saves *saves, const char *name, uint64_t epoch, sav
     copy_save_soon(copy);
 }
 
+/* An existing file could be written without an event, but a first one cannot be created so. */
+bool saves_are_empty(struct saves *saves, const char *name, uint64_t epoch)
+{
+    const struct copy *copy = copy_find_used(saves, name, epoch);
+    /* A job has the memory while it runs. */
+    if (copy == NULL || copy->memory.watch == NULL || copy->memory.index == NULL) return false;
+    const Brood__FilesCopy *described = copy->record->copy;
+    if (described->unsaved || described->error != NULL || copy->needs_doubt) return false;
+    return file_index_count(copy->memory.index) == 0 && file_watch_is_quiet(copy->memory.watch);
+}
+
 void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignment)
 {
     const Brood__FilesAssignment *files = assignment->files;

@@ -65,6 +65,9 @@ typedef void saves_done(const char *error, void *data);
  * `done` is called exactly once, and never from within this call; at the latest by saves_close. */
 void saves_commit_now(struct saves *saves, const char *name, uint64_t epoch, saves_done *done,
                       void *data);
+/* Whether it is known without I/O that saves_commit_now would have nothing to do, because the
+ * directory was empty at its last check and still is. Cost: one system call. */
+bool saves_are_empty(struct saves *saves, const char *name, uint64_t epoch);
 
 /* Saves the child's copy again if the assignment says that the store has lost its version. */
 void saves_on_assignment(struct saves *saves, const Brood__Assignment *assignment);

@@ -308,7 +308,7 @@ static void record_lost_node(struct state *state, struct child_record *next)
     if (child_has_unsaved_files(next)) return;
     Brood__FilesVersion newest = saved_files_newest(next->files);
     message_autofree Brood__ChildSpec *spec = spec_unpack(child_assigned_spec(next));
-    if (newest.number == 0 || spec_saves(spec)->durable_responses) return;
+    if (newest.number == 0 || spec_has_durable_responses(spec)) return;
     uint64_t age_ms = state->stamp_ms - MIN(newest.saved_at, state->stamp_ms);
     g_autofree char *age = human_format_duration((int64_t)MIN(age_ms, INT64_MAX));
     g_autofree char *text = g_strdup_printf(

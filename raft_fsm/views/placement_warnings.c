@@ -244,6 +244,9 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     if (spec_has_shared_state(spec) && spec->partition == BROOD__PARTITION_POLICY__FENCE)
         add_once(found, g_strdup("after a failover, delayed writes of the old node can overwrite "
                                  "the shared directory, unless the program locks its files"));
+    if (spec->channel && spec_is_saved(spec) && !spec_has_durable_responses(spec))
+        add_once(found, g_strdup("with 'durable_responses: false', a lost node or a restore can "
+                                 "leave it with a stored state that is newer than its files"));
     const struct workload *current = state_workload(survey->state, spec->name);
     EACH_REPEATED (const char, name, spec, stop_before)
         if (state_child(survey->state, name) == NULL &&

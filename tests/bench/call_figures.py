@@ -10,7 +10,7 @@ import os
 import pathlib
 import subprocess
 
-from tests.bench.bench import HERE, group, request_json
+from tests.bench.bench import HERE, group, process_cpu_ms, report, request_json
 from tests.lib.harness import free_port, kill_all, wait_until
 
 LOADS = ((1, 1, 1), (3, 32, 1), (3, 32, 32))  # brood's servers, callers, keys
@@ -19,7 +19,7 @@ CALL_PATH = "/v1/services/counter/workers/k%d/call"
 
 @contextlib.contextmanager
 def brood_counters(bench, servers, *arguments):
-    """Yields the address to call, and a function that kills the workers."""
+    """Yields the address to call, a function that kills the workers, and the agent's pid."""
     cluster = bench.cluster(servers=servers, agents=1, lease_ms=15000)
     try:
         command = [os.path.join(bench.options.tools, "tests/bench/counter"), *arguments]
@@ -31,14 +31,14 @@ def brood_counters(bench, servers, *arguments):
             assert pids and all(pids), f"the workers' pids are {pids}"
             kill_all(pids)
 
-        yield cluster.address(cluster.leader()), crash
+        yield cluster.address(cluster.leader()), crash, cluster.pid("agent-n1")
     finally:
         cluster.stop()
 
 
 @contextlib.contextmanager
 def workerd_counters(bench):
-    """Yields the address to call, and a function that kills workerd and starts it again."""
+    """Yields the address to call, a function that kills workerd and starts it again, and None."""
     address, directory = f"127.0.0.1:{free_port()}", bench.directory()
     command = [bench.options.workerd, "serve", os.path.join(HERE, "workerd.capnp")]
     command += [f"--socket-addr=http={address}", f"--directory-path=data={directory}"]
@@ -51,7 +51,7 @@ def workerd_counters(bench):
             running.callback(process.kill)
 
         restart()
-        yield address, restart
+        yield address, restart, None
 
 
 def read_total(address, keys):
@@ -69,8 +69,9 @@ def measure(bench, kind, counters, callers, keys):
     """Reports the rate, and checks that every call was counted. Unless `kind` is "plain", the
     totals must survive SIGKILL."""
     name, result = f"{kind}_call_c{callers}_keys_{keys}", pathlib.Path(bench.directory(), "result")
-    with counters as (address, crash):
+    with counters as (address, crash, agent):
         assert read_total(address, keys) == 0, f"{name}: the counters do not start at 0"
+        before_ms = agent and process_cpu_ms(agent)
         bench.wrk(
             name,
             f"http://{address}",
@@ -81,6 +82,7 @@ def measure(bench, kind, counters, callers, keys):
             IDEMPOTENT=str(kind == "idempotent"),
             RESULT=str(result),
         )
+        agent_ms = agent and process_cpu_ms(agent) - before_ms
         if kind != "plain":
             crash()
         total = read_total(address, keys)
@@ -88,6 +90,8 @@ def measure(bench, kind, counters, callers, keys):
     assert errors == 0, f"{name}: {errors} calls failed"
     # Each caller may have had a call in progress when wrk stopped.
     assert 0 < replies <= total <= replies + callers, f"{name}: {replies} replies, total {total}"
+    if agent:
+        report(f"{name}_agent_cpu", 1000 * agent_ms / replies, "us")
 
 
 @group

@@ -90,6 +90,8 @@ bool spec_is_saved(const Brood__ChildSpec *spec);
 bool spec_has_fixed_port(const Brood__ChildSpec *spec);
 /* The spec's `saves`, or the defaults. Borrowed. */
 const Brood__Saves *spec_saves(const Brood__ChildSpec *spec);
+/* The spec's `saves.durable_responses`, or its default. */
+bool spec_has_durable_responses(const Brood__ChildSpec *spec);
 
 /* These parts of a spec, or their defaults; never NULL. */
 const Brood__Process *spec_process(const Brood__ChildSpec *spec);

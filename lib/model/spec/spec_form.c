@@ -161,6 +161,8 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     write_directory(spec);
     if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY && spec->retries == 0)
         spec->has_retries = false; /* the default of a job */
+    if (spec->saves != NULL && !spec->saves->durable_responses == !spec->channel)
+        spec->saves->has_durable_responses = spec->saves->durable_responses = false;
     canonicalise(&spec->base);
     write_check_types(spec);
     write_exposed_check(spec);

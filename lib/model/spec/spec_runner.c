@@ -121,6 +121,13 @@ const Brood__Saves *spec_saves(const Brood__ChildSpec *spec)
     return spec->saves != NULL ? spec->saves : &defaults;
 }
 
+bool spec_has_durable_responses(const Brood__ChildSpec *spec)
+{
+    const Brood__Saves *saves = spec_saves(spec);
+    if (saves->has_durable_responses) return saves->durable_responses;
+    return spec->channel && spec_is_saved(spec);
+}
+
 bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other)
 {
     if (one->user != NULL || other->user != NULL) return g_strcmp0(one->user, other->user) == 0;

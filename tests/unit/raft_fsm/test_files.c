@@ -454,8 +454,7 @@ END_TEST
 /* With _i == 1, its responses are durable. */
 START_TEST(a_lost_node_causes_a_warning_only_if_a_visitor_may_have_seen_a_lost_change)
 {
-    if (_i == 1)
-        deploy(web_with(1, ON_DEMAND ",'channel':true,'saves':{'durable_responses':true}"));
+    if (_i == 1) deploy(web_with(1, ON_DEMAND ",'channel':true"));
     else deploy(web_with(1, ON_DEMAND));
     wake_on("n1");
     save(KEY);

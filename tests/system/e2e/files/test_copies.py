@@ -38,8 +38,9 @@ for line in filter(str.strip, open(3)):
     os.write(3, json.dumps({"type": "reply", "id": message["id"], "body": body}).encode() + b"\\n")
 """
 ANN = "room/ann"
-NEVER = {"interval_ms": 3600000}  # after the first version
-OFTEN = {"interval_ms": 100}
+PERIODIC = {"durable_responses": False}  # so that a call can leave unsaved changes
+NEVER = PERIODIC | {"interval_ms": 3600000}  # after the first version
+OFTEN = PERIODIC | {"interval_ms": 100}
 
 
 def deploy(cluster, **fields):
@@ -459,7 +460,7 @@ def test_the_copy_that_was_used_first_is_evicted_from_a_short_disk(cluster, has_
     try:
         wait_until("the node is removed", lambda: brood(cluster, "node", "rm", "n1"))
         cluster.start()
-        deploy(cluster)
+        deploy(cluster, saves=PERIODIC)
         for key in ("ann", "bob"):
             run(cluster, f"echo {key} >notes; head -c 3000000 /dev/zero | tr '\\\\0' x >bulk", key)
             stop(cluster, f"room/{key}")
@@ -597,7 +598,9 @@ def test_secured_servers_exchange_versions_while_one_is_dead(cluster):
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
 def test_a_machine_that_leaves_its_cluster_names_its_unsaved_files(cluster):
-    deploy(cluster, saves={"max_size_bytes": 4096}, placement={"require": ["node == n2"]})
+    deploy(
+        cluster, saves=PERIODIC | {"max_size_bytes": 4096}, placement={"require": ["node == n2"]}
+    )
     run(cluster, "head -c 20000 /dev/zero >large")
     assert cluster.programs["agent-n2"].stop() == 1
     done = cluster.on(2, "leave", "--dir", str(cluster.home(2)))

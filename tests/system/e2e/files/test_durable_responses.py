@@ -16,7 +16,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import wait_until
+from tests.lib.harness import assert_stays, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import send_request
 from tests.system.e2e.cli.test_proxy_http import (
@@ -298,3 +298,98 @@ def test_a_reply_and_its_state_wait_for_the_files(cluster):
     cluster.api("POST", "/v1/children/resizer/start", status=(200, 202))
     cluster.wait_state("resizer", "running")
     assert call(too_large, **again).json["code"] == "unknown_outcome", "it has left no receipt"
+
+
+# A message names the way in which the worker stores the state "new", after it has written a file
+# of the given size. Without a way, it touches no file.
+INDEXER = """
+import json, os
+order = {"size": 7}
+def say(**line):
+    os.write(3, json.dumps(line).encode() + b"\\n")
+def write():
+    with open(os.environ["BROOD_DATA_DIR"] + "/file", "wb") as file:
+        file.write(b"x" * order["size"])
+for line in map(json.loads, filter(str.strip, open(3))):
+    if line["type"] == "alarm":
+        write()
+        say(type="reply", id=line["id"], state="new")
+    elif line["type"] == "begin_handoff":
+        write()
+        say(type="resume", id=line["id"], state="new")
+    elif line["type"] == "message":
+        order = line["body"]
+        if order["way"] in ("reply", "save", "send"):
+            write()
+        if order["way"] == "save":
+            say(type="save", state="new")
+        if order["way"] == "send":
+            say(type="send", to="notes", key="friend", body={"way": None}, state="new")
+        changes = {None: {"state": "old"}, "reply": {"state": "new"}, "alarm": {"alarm_at": 1}}
+        if "id" in line:
+            say(type="reply", id=line["id"], **changes.get(order["way"], {}))
+"""
+ALICE = "/v1/services/notes/workers/alice"
+
+
+def deploy_indexer(cluster, **fields):
+    """The calls leave the agent sure that the directory is empty."""
+    command = [sys.executable, "-Sc", INDEXER]
+    spec = {"count": "on_demand", "command": command, "channel": True, "may_call": ["notes"]}
+    cluster.api("PUT", "/v1/services/notes", spec | {"handoff_timeout_ms": 30000} | fields)
+    for _ in range(3):
+        cluster.api("POST", ALICE + "/call", {"way": None})
+
+
+@pytest.mark.parametrize("way", ["reply", "save", "send", "alarm", "handoff", "adopted"])
+def test_by_default_no_state_is_committed_before_the_files(cluster, way):
+    deploy_indexer(cluster, saves={"interval_ms": 86400000, "max_size_bytes": MAX_SIZE})
+    directory = Directory(cluster, "notes/alice")
+    if way == "adopted":
+        pid = cluster.child("notes/alice")["pid"]
+        cluster.kill("agent-n1")
+        wait_until(
+            "it replies", lambda: cluster.api("POST", ALICE + "/call", {"way": None}) is None
+        )
+        assert cluster.child("notes/alice")["pid"] == pid
+    order = {"way": "save" if way == "adopted" else way, "size": 2 * MAX_SIZE}
+    if way in ("alarm", "handoff"):
+        cluster.api("POST", ALICE + "/call", order)
+    else:
+        cluster.request("POST", ALICE + "/call?timeout_ms=1000", json.dumps(order))
+    if way == "handoff":
+        cluster.api("POST", "/v1/children/notes%2Falice/restart", status=(200, 202))
+
+    def nothing_is_committed():
+        friend = cluster.get("/v1/services/notes/workers/friend")
+        return cluster.api("GET", ALICE + "/state") == "old" and friend.status == 404
+
+    wait_until("the save fails", lambda: failed_saves(cluster) > 0)
+    assert_stays("the state waits", nothing_is_committed, 1)
+    os.truncate(directory.file, 7)
+    if way == "handoff":  # that state was dropped with its process
+        cluster.api("PUT", ALICE)
+        cluster.api("POST", "/v1/children/notes%2Falice/restart", status=(200, 202))
+    wait_until("the state follows", lambda: cluster.api("GET", ALICE + "/state") == "new")
+    assert directory.is_saved()
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
+def test_by_default_a_key_returns_from_a_lost_node_with_the_files_of_its_state(cluster):
+    deploy_indexer(cluster)
+    node = cluster.child("notes/alice")["node"]
+    cluster.api("POST", ALICE + "/call", {"way": "reply", "size": 7})
+    cluster.kill_node(node)
+    wait_until("it runs again", lambda: cluster.api("PUT", ALICE)["node"] != node)
+    assert cluster.api("GET", ALICE + "/state") == "new"
+    assert Directory(cluster, "notes/alice").file.stat().st_size == 7
+
+
+def test_a_plan_warns_of_a_channel_without_durable_responses(cluster):
+    def plan(**saves):
+        entry = {"name": "notes", "count": "on_demand", "command": ["true"], "channel": True}
+        done = cluster.run("apply", "-f", "-", stdin=json.dumps(entry | {"saves": saves}))
+        return done.stdout + done.stderr
+
+    assert "newer than its files" not in plan()
+    assert "newer than its files" in plan(durable_responses=False)

@@ -295,6 +295,27 @@ START_TEST(with_reflinks_only_the_changed_parts_of_a_file_are_read)
 }
 END_TEST
 
+/* The watcher's thread may be holding its mutex. */
+static bool becomes_quiet(void)
+{
+    gint64 until_us = g_get_monotonic_time() + G_USEC_PER_SEC / 2;
+    while (!file_watch_is_quiet(rig.options.watch))
+        if (g_get_monotonic_time() > until_us) return false;
+    return true;
+}
+
+START_TEST(the_watch_of_an_empty_directory_is_quiet_until_anything_happens_to_it)
+{
+    static const char *const changes[] = {"touch data/file", "mkdir data/sub", "ln -s x data/link",
+                                          "mv data moved"};
+    ck_assert(!file_watch_is_quiet(rig.options.watch));
+    ck_assert(!rig_differs());
+    ck_assert(becomes_quiet());
+    shell("%s", changes[_i]);
+    ck_assert(!becomes_quiet());
+}
+END_TEST
+
 TCase *case_changes(void)
 {
     TCase *tests = rig_case("changes");
@@ -307,6 +328,8 @@ TCase *case_changes(void)
     tcase_add_test(tests, a_new_file_that_is_renamed_during_the_check_is_noticed);
     tcase_add_test(tests, a_file_that_has_left_the_directory_is_no_longer_watched);
     tcase_add_test(tests, lost_events_cause_a_walk);
+    tcase_add_loop_test(
+        tests, the_watch_of_an_empty_directory_is_quiet_until_anything_happens_to_it, 0, 4);
     tcase_add_test(tests, without_enough_watches_a_directory_is_walked_until_there_are);
     tcase_add_test(tests, excluded_paths_are_neither_saved_nor_counted);
     tcase_add_test(tests, a_small_change_cannot_take_a_directory_beyond_its_limit);

@@ -212,7 +212,7 @@ static const struct decision {
     {"saves.exclude", "'files':'saved'", "'files':'saved','saves':{'exclude':['cache']}", false},
     {"saves.keep_ms", "'files':'saved'", "'files':'saved','saves':{'keep_ms':1}", false},
     {"saves.durable_responses", "'files':'saved','channel':true",
-     "'files':'saved','channel':true,'saves':{'durable_responses':true}", true},
+     "'files':'saved','channel':true,'saves':{'durable_responses':false}", true},
     {"partition", "", "'partition':'hold'", true}, /* its keeper is told at the start */
     {"retain_ms", "", "'retain_ms':1", false},
     {"time_limit_ms", "'restart':'temporary'", "'restart':'temporary','time_limit_ms':1", false},
