@@ -1957,6 +1957,7 @@ paths:
       summary: "Set or remove secrets of a service"
       description: "Adds variables to the `secrets` of its spec, or removes them. A value is stored in its application, as by updateSecrets, so it also reaches the other workloads that use the secret."
       parameters:
+        - {"$ref": "#/components/parameters/force_secrets"}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -1980,7 +1981,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The service is being removed, or some replicas have an earlier release that no rollout is replacing"
+          description: "The service is being removed, some replicas have an earlier release, or another rollout is deploying a workload that uses the secret"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
@@ -4052,8 +4053,9 @@ paths:
       operationId: updateSecrets
       tags: ["applications"]
       summary: "Set or delete secrets of an application"
-      description: "`name` is the application or one of its workloads. No spec changes. One rollout restarts the workloads that use a changed value, within their availability budgets. The token must be allowed to deploy all of them."
+      description: "`name` is the application or one of its workloads. No spec changes. A changed value makes a release of the workloads that use it, and is discarded unless that succeeds. The token must be allowed to deploy all of them."
       parameters:
+        - {"$ref": "#/components/parameters/force_secrets"}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -4076,7 +4078,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "A workload still uses a secret that is to be deleted"
+          description: "A workload still uses a secret that is to be deleted, or another rollout is deploying a workload that uses a changed one"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/secrets/reseal:
@@ -4547,6 +4549,11 @@ components:
       in: query
       description: "Ignore running dependents. For one child, also ignore the availability budget, and start no surge replica"
       schema: {"type": "boolean"}
+    force_secrets:
+      name: force
+      in: query
+      description: "Replace the values at once. Their release has no canaries, continues after a failure, and is not rolled back"
+      schema: {"type": "boolean"}
     update_max_parallel:
       name: max_parallel
       in: query
@@ -4864,7 +4871,7 @@ components:
         caller: {"type": "string", "nullable": true, "description": "Who made the release, as authenticated by the server."}
         created_at: {"type": "string", "format": "date-time", "nullable": true}
         rollout: {"type": "string", "nullable": true, "description": "The rollout that carried it out, which may no longer be kept; null for a PUT."}
-        kind: {"type": "string", "enum": ["apply", "rollback", "remove", "put"]}
+        kind: {"type": "string", "enum": ["apply", "rollback", "remove", "put", "secrets"]}
         returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release to which it returns."}
         status: {"type": "string", "enum": ["in_progress", "succeeded", "failed", "rolled_back", "aborted"], "description": "How its rollout ended."}
         worked: {"type": "boolean", "description": "Its processes have worked, so a rollback may return to it."}
@@ -4912,7 +4919,7 @@ components:
         caller: {"type": "string", "nullable": true, "description": "Who made the release, as authenticated by the server."}
         created_at: {"type": "string", "format": "date-time", "nullable": true}
         rollout: {"type": "string", "nullable": true, "description": "The rollout that carried it out, which may no longer be kept; null for a PUT."}
-        kind: {"type": "string", "enum": ["apply", "rollback", "remove", "put"]}
+        kind: {"type": "string", "enum": ["apply", "rollback", "remove", "put", "secrets"]}
         returns_to: {"type": "integer", "format": "int64", "nullable": true, "description": "For a rollback: the release to which it returns."}
         status: {"type": "string", "enum": ["in_progress", "succeeded", "failed", "rolled_back", "aborted"], "description": "How its rollout ended."}
         worked: {"type": "boolean", "description": "Its processes have worked, so a rollback may return to it."}

@@ -127,7 +127,8 @@ static const struct route rows[] = {
     ROUTE(GET, SERVICE, READ, CHILD, services_get, .interest = service_interest),
     ROUTE(PUT, SERVICE, DEPLOY, CHILD, manifests_apply, .goal = GOAL_DEPLOYED,
           .parameters = {"adopt", "abort_release", WAIT, POLICY, "force"}, .takes_yaml = true),
-    ROUTE(PATCH, SERVICE, DEPLOY, CHILD, services_patch, WAITS(DEPLOYED)),
+    ROUTE(PATCH, SERVICE, DEPLOY, CHILD, services_patch, .goal = GOAL_DEPLOYED,
+          .parameters = {WAIT, "force"}),
     ROUTE(DELETE, SERVICE, DEPLOY, CHILD, services_delete, .goal = GOAL_REMOVED,
           .parameters = {WAIT, "purge", "abort_release", "force"}),
     ROUTE(POST, SERVICE "/scale", DEPLOY, CHILD, services_scale, WAITS(DEPLOYED)),
@@ -265,7 +266,7 @@ static const struct route rows[] = {
           .parameters = {"plain_secrets", "holder", MIN_INDEX}, .cannot_forward = true),
 
     ROUTE(PATCH, "/v1/applications/{name}/secrets", DEPLOY, EACH, application_secrets_patch,
-          .may_join_rollout = true, WAITS(DEPLOYED)),
+          .may_join_rollout = true, .goal = GOAL_DEPLOYED, .parameters = {WAIT, "force"}),
     ROUTE(POST, "/v1/secrets/reseal", ADMIN, ALL, secrets_reseal),
 
     ROUTE_AT(ON_LEADER, GET, "/v1/problems", READ, EACH, problems_list, .describes_server = true,

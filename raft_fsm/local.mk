@@ -84,7 +84,6 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/rollback.c raft_fsm/rollout/rollback.h \
 	raft_fsm/rollout/rollout.c raft_fsm/rollout/rollout.h \
 	raft_fsm/rollout/rollout_pacer.c raft_fsm/rollout/rollout_pacer.h \
-	raft_fsm/rollout/secret_rotation.c raft_fsm/rollout/secret_rotation.h \
 	raft_fsm/rollout/workload_changes.c raft_fsm/rollout/workload_changes.h \
 	raft_fsm/rollout/steps.c \
 	raft_fsm/rollout/suspension.c raft_fsm/rollout/suspension.h \

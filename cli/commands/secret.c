@@ -13,6 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
+static struct {
+    bool dry_run, force;
+} options;
+
 /* Resolves the name of an application, a workload or a replica. For an application,
  * resource_workload then returns NULL. Returns the exit code. */
 static int resolve(struct api *api, struct resource *resource)
@@ -81,7 +85,8 @@ static bool patch_application(struct api *api, const char *name, const char *sec
 {
     g_autoptr(cJSON) body = patch_new(secret, value);
     g_autofree char *text = cJSON_PrintUnformatted(body);
-    g_autofree char *path = api_path("/v1/applications/", name, "/secrets");
+    g_autofree char *path =
+        api_path("/v1/applications/", name, options.force ? "/secrets?force" : "/secrets");
     struct api_request request = {.method = "PATCH", .path = path, .body = text};
     return api_send(api, &request, response);
 }
@@ -103,7 +108,9 @@ static int change_value(struct api *api, const char *name, const char *secret, c
     if (!output_is_for_people()) return EXIT_DONE;
     if (!changed) printf("%s: unchanged\n", name);
     else if (value == NULL) printf("%s: deleted the secret %s\n", name, secret);
-    else printf("%s: stored the secret %s; nothing needs a restart\n", name, secret);
+    else
+        printf("%s: stored the secret %s; nothing needs a restart, so it was not tried\n", name,
+               secret);
     return EXIT_DONE;
 }
 
@@ -131,7 +138,7 @@ static int set_secret(struct api *api, const char *name, const char *secret, con
     if (entry != NULL && entry->value->name != NULL)
         return change_value(api, resource.name, entry->value->name, value);
     g_autoptr(cJSON) body = patch_new(secret, value);
-    return rollout_change(api, &resource, "PATCH", "", body);
+    return rollout_change(api, &resource, "PATCH", options.force ? "?force" : "", body);
 }
 
 static int run_secret_set(const struct invocation *call)
@@ -149,6 +156,12 @@ static int run_secret_set(const struct invocation *call)
     return set_secret(call->api, call->arguments[0], call->arguments[1], value);
 }
 
+static const struct cli_option set_options[] = {
+    {"force", 0, OPTION_FLAG(&options.force),
+     "Replace the value at once, and keep it even if programs fail with it"},
+    {0},
+};
+
 const struct command secret_set_command = {
     .name = "secret set",
     .summary = "Set a secret from standard input",
@@ -157,12 +170,13 @@ const struct command secret_set_command = {
         "Sets a secret from standard input. On a terminal, the command prompts for the\n"
         "value and hides what you type. NAME is an application or one of its workloads.\n"
         "If it is a workload whose spec lacks the secret, the secret is added to it.\n\n"
-        "A new value restarts all workloads that use the secret, and the command waits\n"
-        "for that rollout. A job uses the value in its next run. No rollback restores\n"
-        "the previous value.\n\n"
+        "A new value makes a release of the workloads that use the secret, and the\n"
+        "command waits for it. If the release fails, they return to the previous value.\n"
+        "Once it has succeeded, no rollback restores that value. A job uses the new value\n"
+        "in its next run. To replace a value that has leaked, use --force.\n\n"
         "  brood secret set shop DB_PASSWORD <password.txt",
     .arguments = {2, 2},
-    .options = {rollout_wait_options},
+    .options = {set_options, rollout_wait_options},
     .run = run_secret_set,
 };
 
@@ -230,10 +244,6 @@ const struct command secret_key_command = {
     .api = API_NONE,
     .run = run_secret_key,
 };
-
-static struct {
-    bool dry_run;
-} options;
 
 static const struct cli_option reseal_options[] = {
     {"dry-run", 0, OPTION_FLAG(&options.dry_run), "Only list the keys in use and what uses them"},

@@ -117,8 +117,7 @@ static int conclude(struct api *api, const struct wait *wait, const Brood__Rollo
     if (goes_on && rollout->superseded_by == NULL) show_unfinished(api, rollout);
     if (verdict->failed_child != NULL) show_failed_job(api, rollout, verdict->failed_child);
     if (rollout->state == BROOD__ROLLOUT__STATE__PAUSED) fprintf(stderr, "Next: %s\n", next);
-    else if (goes_on &&
-             (rollout->kind == BROOD__ROLLOUT__KIND__SECRETS || rollout->superseded_by != NULL))
+    else if (goes_on && rollout->superseded_by != NULL)
         fprintf(stderr, "Next: brood rollout watch %s\n", id);
     else if (goes_on)
         fprintf(stderr, "Next: brood rollout watch %s, or brood rollback %s\n", id, id);

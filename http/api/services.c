@@ -205,6 +205,8 @@ static Brood__ChildSpec *take_secrets(struct request *request, Brood__ServicePat
 
 void application_secrets_patch(struct request *request)
 {
+    bool force = false;
+    if (!request_flag(request, "force", &force)) return;
     message_autofree Brood__ServicePatch *body =
         request_decode_patch(request, &brood__service_patch__descriptor, NULL);
     if (body == NULL) return;
@@ -214,11 +216,14 @@ void application_secrets_patch(struct request *request)
     put.name = spec->name;
     put.spec = spec;
     put.by = body->by;
+    put.has_force = put.force = force;
     request_write(request, COMMAND(PUT_SECRETS, .put_secrets = &put), rollout_made);
 }
 
 void services_patch(struct request *request)
 {
+    bool force = false;
+    if (!request_flag(request, "force", &force)) return;
     if (!check_patchable(request)) return;
     message_autofree Brood__ServicePatch *body =
         request_decode_patch(request, &brood__service_patch__descriptor, NULL);
@@ -228,5 +233,6 @@ void services_patch(struct request *request)
     Brood__WorkloadRequest fields = BROOD__WORKLOAD_REQUEST__INIT;
     fields.spec = spec;
     fields.by = body->by;
+    fields.has_force = fields.force = force;
     submit(request, KIND(SECRETS), &fields.base, rollout_made);
 }

@@ -50,6 +50,7 @@ ROW(APPLY, "change it with 'brood apply' or PUT /v1/services/{1}, or set adopt t
            "update policy")
 ROW(ABORT_RELEASE, "finish, roll back or abort that rollout first, or confirm with 'abort_release' "
                    "(--abort-release on the command line)")
+ROW(END_ROLLOUT, "wait for it, or end it with 'brood rollback {1}' or 'brood rollout abort {1}'")
 ROW(OMIT_PACE, "omit --rolling and --stable ('pace' in the API), or abort the rollout")
 ROW(ALLOW_EMPTY, "confirm with --allow-empty ('allow_empty' in the API)")
 ROW(REMOVE, "'brood rm' removes a workload")
@@ -95,6 +96,9 @@ ROW(RECOVER_TOKEN,
 ROW(CA_NEEDS_INIT, "only a cluster that was created by 'brood init' has one")
 ROW(SET_SECRET, "run 'brood secret set {1} {2}' first")
 ROW(SET_SHARED_SECRET, "choose another name, or change it for all with 'brood secret set {1}'")
+ROW(FORCE_SECRET,
+    "the earlier values of secrets are kept; to replace one although a program fails, "
+    "use 'brood secret set --force'")
 ROW(REMOVE_SECRETS, "delete unused ones with 'brood secret rm'")
 ROW(USE_KEY_FILE, "restart it with --secrets-key-file")
 ROW(USE_CLUSTER_KEY, "restart {1} with a --secrets-key-file that contains the cluster's key {2}")

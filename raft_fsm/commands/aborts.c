@@ -11,8 +11,7 @@
 /* Whether it restarts or reloads several workloads, some of which may not have had their turn. */
 static bool renews_several(const struct rollout *rollout)
 {
-    return rollout_keeps_specs(rollout) && !rollout_only_rotates(rollout) &&
-           rollout->change_count > 1;
+    return rollout_keeps_specs(rollout) && rollout->change_count > 1;
 }
 
 /* Whether ending the active rollout early could leave old and new versions side by side. */
@@ -20,7 +19,7 @@ static bool is_release_in_progress(const struct rollout *rollout)
 {
     Brood__Rollout__Kind kind = rollout->head->kind;
     if (kind == ROLLOUT_KIND(SCALE) || kind == ROLLOUT_KIND(REMOVE)) return false;
-    if (kind == ROLLOUT_KIND(SECRETS) || renews_several(rollout)) return true;
+    if (renews_several(rollout)) return true;
     return !rollout_keeps_specs(rollout) && !rollout_only_watches(rollout);
 }
 
@@ -28,10 +27,8 @@ static bool is_release_in_progress(const struct rollout *rollout)
 static size_t count_others(const struct rollout *rollout, GHashTable *names)
 {
     size_t others = 0;
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        if (change->unchanged && !change->rotates) continue;
-        if (!g_hash_table_contains(names, change->name)) others++;
-    }
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (!change->unchanged && !g_hash_table_contains(names, change->name)) others++;
     return others;
 }
 
@@ -39,7 +36,8 @@ static size_t count_others(const struct rollout *rollout, GHashTable *names)
 static char *describe_abort(const struct rollout *rollout, size_t others)
 {
     GString *text = g_string_new(NULL);
-    const char *what = rollout_only_rotates(rollout) ? "change of secrets" : "release";
+    const char *what =
+        rollout->head->kind == ROLLOUT_KIND(SECRETS) ? "change of secrets" : "release";
     g_string_printf(text, "the %s in rollout %s, which %s",
                     renews_several(rollout) ? "operation" : what, rollout->head->id,
                     rollout->head->awaits_promotion ? "awaits promotion" : "has not finished");
@@ -59,8 +57,7 @@ void plan_warn_of_superseded(const struct state *state, const Brood__ApplyManife
     struct manifest_plan plan = {
         .steps = result->plan, .has_changes = result->changed, .supervisors = result->supervisors};
     EACH_POINTER (const struct rollout, rival, rivals) {
-        /* A manifest takes over the remaining work of a rotation. */
-        if (rollout_only_rotates(rival) || !is_release_in_progress(rival)) continue;
+        if (!is_release_in_progress(rival)) continue;
         uint64_t number = rival->head->create_index;
         bool may_join = rivals->len == 1 && (result->is_preview ||
                                              secrets_match_rollout(state, result->secrets, number));
@@ -153,9 +150,6 @@ bool check_aborts_no_release(const struct state *state, const Brood__Command *co
         const struct rollout *holder = rollout_holding(state, first, name);
         if (holder == NULL || !g_hash_table_add(seen, (void *)holder) ||
             !is_release_in_progress(holder))
-            continue;
-        if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST &&
-            rollout_only_rotates(holder))
             continue;
         size_t others = count_others(holder, claimed);
         if (others == 0) continue;

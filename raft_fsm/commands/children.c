@@ -21,7 +21,6 @@
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
@@ -30,6 +29,7 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/workloads_internal.h"
 #include <string.h>
 
@@ -194,28 +194,31 @@ static bool start_again(struct state *state, const struct child_record *child)
     return true;
 }
 
-/* A PUT restarts its own child at once. The other `users` of its secrets need a rollout. */
-static void deliver_secrets(struct state *state, const char *name, GTree *users,
-                            struct apply_result *result)
+/* As with a new spec, a PUT makes a release without a rollout, and restarts its child at once. */
+static void deliver_secrets(struct state *state, const char *name, bool has_new_spec)
 {
-    if (!secrets_have_changes(result->secrets)) return;
-    result->changed = true;
-    /* A child whose artifacts are being fetched is restarted when they have arrived. */
     const struct child_record *child = state_child(state, name);
-    if (child->prefetch == NULL && rotation_restarts_child(state, child))
+    if (spec_is_job(child_assigned_spec(child)) || spec_is_job(child->spec)) return;
+    if (!has_new_spec) {
+        rollouts_record_write(state, name);
+        releases_record_put(state, name, state_workload(state, name)->wanted);
+    }
+    /* A child whose artifacts are being fetched is restarted when they have arrived. */
+    if (child->prefetch == NULL && child_match_secrets(state, child, 0) != SECRETS_CURRENT)
         rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
-    g_tree_remove(users, name);
-    g_autofree char *application = g_strdup(state_child(state, name)->spec->application);
-    secrets_rotate(state, application, users, NULL);
 }
 
 void apply_put_child(struct state *state, const Brood__PutChild *command,
                      struct apply_result *result)
 {
     if (!may_put(state, command, result)) return;
-    g_autoptr(GTree) users = secrets_store(state, result->secrets, &command->spec, 1, false);
+    secrets_store(state, result->secrets, &command->spec, 1, false);
     child_put_spec(state, command->spec, result);
-    deliver_secrets(state, command->spec->name, users, result);
+    if (secrets_have_changes(result->secrets)) {
+        const char *name = command->spec->name;
+        deliver_secrets(state, name, state_workload(state, name)->spec_index == state->index);
+        result->changed = true;
+    }
     if (command->begins_run) {
         bool has_started = start_again(state, state_child(state, command->spec->name));
         if (has_started) {

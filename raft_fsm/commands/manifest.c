@@ -803,6 +803,7 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
     if (!plan_pruning(&checking)) return false;
     if (!check_renames(&checking)) return false;
     if (!check_capacities(&checking)) return false;
+    if (!secrets_check_users(state, result->secrets, result->plan, &result->fault)) return false;
     if (!check_bound_sidecars(&checking)) return false;
     plan_order(state, command, result);
     if (!check_plan(state, command, result)) return false;
@@ -825,9 +826,9 @@ void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *comma
                           struct apply_result *result)
 {
     if (!check_apply_manifest(state, command, result)) return;
-    g_autoptr(GTree) rotated =
-        secrets_store(state, result->secrets, command->children, command->n_children, true);
-    struct manifest_plan plan = {.rotated = rotated,
+    g_autoptr(GTree) users = secrets_users_to_release(state, result->secrets);
+    secrets_store(state, result->secrets, command->children, command->n_children, true);
+    struct manifest_plan plan = {.secret_users = users,
                                  .steps = result->plan,
                                  .has_changes = result->changed,
                                  .supervisors = result->supervisors};

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/secret_store.h"
 #include <inttypes.h>
 #include <string.h>
 
@@ -31,6 +32,17 @@ static bool plan_existing(struct planning *planning, const struct rollout *rollo
     return true;
 }
 
+/* Whether only changes of secrets, and their automatic rollbacks, have followed the release. */
+static bool is_still_current(const struct application *application, const struct release *release)
+{
+    EACH_REPEATED (const struct release, later, application, releases) {
+        if (later->number <= release->number) continue;
+        if (!later->repeats || later->status == RELEASE_STATUS(RUNNING)) return false;
+        if (later->kind != RELEASE_KIND(SECRETS) && !later->automatic) return false;
+    }
+    return true;
+}
+
 /* A late rollback must not undo somebody else's release, and a rollout cannot be reported as rolled
  * back while its specs may be running again. */
 static bool check_is_latest(struct planning *planning, const struct rollout *ended)
@@ -38,10 +50,12 @@ static bool check_is_latest(struct planning *planning, const struct rollout *end
     uint64_t number = ended->head->create_index;
     g_autoptr(GPtrArray) releases = rollout_releases(planning->state, number);
     EACH_POINTER (const struct release, release, releases) {
-        const struct release *newest =
-            application_newest(state_application(planning->state, release->application));
+        const struct application *application =
+            state_application(planning->state, release->application);
+        const struct release *newest = application_newest(application);
         const struct rollout *last = state_rollout(planning->state, newest->rollout);
-        if (newest == release || (last != NULL && last->undoes == number)) continue;
+        if (is_still_current(application, release) || (last != NULL && last->undoes == number))
+            continue;
         fault_set(planning->fault, FAULT_CONFLICT, "", "'%s' has had another release since %s",
                   release->application, ended->head->id);
         return fault_advise(planning->fault, ADVICE_ROLL_BACK_LATER_CHANGE, release->application,
@@ -54,10 +68,24 @@ static bool check_is_latest(struct planning *planning, const struct rollout *end
 static bool replaces_anything(const struct rollout *rollout)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
-        if (change->from != NULL && !change->unchanged && !change->only_rotates &&
-            !change_is_irreversible(change))
+        if (change->from != NULL && !change->unchanged && !change_is_irreversible(change))
             return true;
     return rollout->supervisors_before->len > 0;
+}
+
+/* Whether the rollout has changed only secrets, and has no value that a rollback could take back.
+ */
+static bool has_only_stored_secrets(const struct state *state, const struct rollout *rollout)
+{
+    if (rollout->head->kind != ROLLOUT_KIND(SECRETS)) return false;
+    if (secrets_pending(state, rollout->head->create_index) != 0) return false;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (!change->only_secrets) return false;
+        g_autoptr(GPtrArray) children = workload_children(state, change->name);
+        EACH_POINTER (const struct child_record, child, children)
+            if (child_match_secrets(state, child, 0) == SECRETS_OTHER) return false;
+    }
+    return true;
 }
 
 static bool plan_undoing(struct planning *planning, const struct rollout *undone)
@@ -66,11 +94,15 @@ static bool plan_undoing(struct planning *planning, const struct rollout *undone
     struct rollback *rollback = planning->rollback;
     const Brood__Rollout *head = undone->head;
     g_autoptr(GPtrArray) releases = rollout_releases(state, head->create_index);
-    if (releases->len == 0)
+    if (has_only_stored_secrets(state, undone))
         return fault_set(planning->fault, FAULT_CONFLICT, "",
-                         "%s has no stored release; scaling, restarts and values of secrets are "
-                         "not rolled back",
+                         "%s has changed only secrets, and no rollback restores a value that has "
+                         "been replaced",
                          head->id);
+    if (releases->len == 0)
+        return fault_set(
+            planning->fault, FAULT_CONFLICT, "",
+            "%s has no stored release; scaling, restarts and labels are not rolled back", head->id);
     if (!rollout_is_in_progress(undone) && !replaces_anything(undone)) {
         fault_set(planning->fault, FAULT_CONFLICT, "",
                   "%s only created workloads or ran jobs, so there is no earlier spec to return to",
@@ -174,7 +206,7 @@ static void undo_later_releases(struct planning *planning, const struct rollback
     struct rollback *rollback = planning->rollback;
     Brood__RollbackTarget *target = rollback->targets->pdata[0];
     EACH_REPEATED (const struct release, release, part->application, releases) {
-        if (release->number <= part->to->number) continue;
+        if (release->number <= part->to->number || release_has_only_set_secrets(release)) continue;
         if (state_rollout(planning->state, release->rollout) == NULL) continue;
         g_array_append_val(rollback->undone, release->rollout);
         if (rollout_is_in_progress(state_rollout(planning->state, release->rollout)))

@@ -10,8 +10,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
-#include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/secret_store.h"
@@ -83,6 +82,12 @@ static GTree *users_of(const struct state *state, GTree *values)
     GTree *names = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     each_user(state, values, collect_name, names);
     return names;
+}
+
+static bool runs_continuously(const struct state *state, const char *name)
+{
+    const struct workload *workload = state_workload(state, name);
+    return workload != NULL && !spec_is_job(workload->wanted->spec);
 }
 
 /* --------------------------------------------------- separating the values */
@@ -204,7 +209,8 @@ static void check_user(const char *workload, const struct spec *spec, void *data
 }
 
 /* A workload that brings its own value under a name that only others use is probably unaware of
- * them. They would lose their value, and learn the new one. */
+ * them. They would lose their value, and learn the new one. A PUT has no rollout that could give a
+ * value to other workloads at all. */
 static bool check_no_takeover(const struct merge *merge)
 {
     if (merge->kind == KIND(PUT_SECRETS)) return true;
@@ -213,9 +219,12 @@ static bool check_no_takeover(const struct merge *merge)
         if (!is_change(value) || find_stored(merge->state, scope, value->name) == NULL) continue;
         g_autoptr(GTree) users = state_secret_users(merge->state, scope, value->name);
         bool is_takeover = g_tree_nnodes(users) > 0;
-        EACH_TREE_KEY (const char, user, users)
+        bool needs_rollout = false;
+        EACH_TREE_KEY (const char, user, users) {
             if (g_hash_table_contains(merge->written, user)) is_takeover = false;
-        if (is_takeover) {
+            else if (runs_continuously(merge->state, user)) needs_rollout = true;
+        }
+        if (is_takeover || (needs_rollout && merge->kind == KIND(PUT_CHILD))) {
             fault_set(merge->fault, FAULT_CONFLICT, "/secrets",
                       "other workloads use the secret '%.64s' with a different value", value->name);
             return fault_advise(merge->fault, ADVICE_SET_SHARED_SECRET, secret_scope_name(scope),
@@ -424,22 +433,7 @@ bool secrets_change_spec(const struct state *state, GTree *values, const Brood__
     return false;
 }
 
-bool secrets_check_rotation(const struct state *state, GTree *values, struct fault *fault)
-{
-    g_autoptr(GTree) users = users_of(state, values);
-    EACH_TREE_KEY (const char, name, users) {
-        g_autoptr(GPtrArray) children = workload_children(state, name);
-        EACH_POINTER (const struct child_record, child, children)
-            if (child_is_in_doubt(child))
-                return fault_set(fault, FAULT_CONFLICT, "",
-                                 "the recovered spec of '%s' may be out of date: apply its current "
-                                 "manifest, with the new secrets",
-                                 child->name);
-    }
-    return g_tree_nnodes(users) == 0 || check_rollout_capacity(state, NULL, fault);
-}
-
-static void describe_rotation(const struct state *state, Brood__PlanStep *step)
+static void describe_new_values(const struct state *state, Brood__PlanStep *step)
 {
     const struct workload *workload = state_workload(state, step->name);
     if (workload == NULL) return;
@@ -491,7 +485,7 @@ void secrets_describe(const struct state *state, Brood__ChildSpec *const *specs,
         bool is_unfinished = spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
                              workload_has_old_secrets(state, spec->name);
         if (!is_unfinished && !secrets_change_spec(state, result->secrets, spec)) continue;
-        describe_rotation(state, result->plan->pdata[i]);
+        describe_new_values(state, result->plan->pdata[i]);
         name_new_values(state, result->secrets, spec, named, result->plan->pdata[i]);
         if (first == NULL) first = result->plan->pdata[i];
     }
@@ -547,14 +541,13 @@ static uint64_t meet_pending(struct state *state, const Brood__SecretRecord *val
     return index;
 }
 
-GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const *specs,
-                     size_t count, bool is_release)
+void secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const *specs, size_t count,
+                   bool is_release)
 {
-    GTree *users = users_of(state, values);
     for (size_t i = 0; i < count && g_tree_nnodes(state->secrets) > 0; i++)
         if (state_workload(state, specs[i]->name) == NULL)
             secrets_erase(state, secret_scope_of(NO_APPLICATION, specs[i]->name));
-    if (values == NULL) return users;
+    if (values == NULL) return;
     EACH_TREE_VALUE (const Brood__SecretRecord, value, values) {
         Brood__SecretRecord record = *value;
         record.index = meet_pending(state, value, is_release);
@@ -570,19 +563,157 @@ GTree *secrets_store(struct state *state, GTree *values, Brood__ChildSpec *const
     if (!is_release) secrets_end_pending(state, state->index, true);
     for (size_t i = 0; i < count; i++)
         secrets_claim(state, specs[i]);
-    if (g_tree_nnodes(users) > 0) rollouts_touch_blocked(state);
-    return users;
 }
 
-uint64_t secrets_rotate(struct state *state, const char *name, GTree *users, const char *by)
+/* ----------------------------------------------------------------- releases */
+
+/* A value that is stored already needs a release only to replace another: one that is pending, or
+ * that a process still has. */
+static bool needs_release(const struct state *state, const char *name, bool has_changes)
 {
-    struct secret_scope scope;
-    if (g_tree_nnodes(users) == 0 || !state_secret_scope(state, name, &scope)) return 0;
-    struct rollout *draft = rollout_draft(state, ROLLOUT_KIND(SECRETS), NULL);
-    draft->head->application = g_strdup(secret_scope_name(scope));
-    draft->head->message = g_strdup_printf("change secrets of '%s'", secret_scope_name(scope));
-    draft->head->by = g_strdup(by);
-    return rotation_begin(state, draft, users);
+    if (!runs_continuously(state, name)) return false;
+    const struct change *change = state_change_in(state, LAYER_RELEASE, name);
+    if (change != NULL && change->tries_secrets &&
+        secrets_pending(state, change->rollout->head->create_index) != 0)
+        return true;
+    return has_changes || workload_has_old_secrets(state, name);
+}
+
+GTree *secrets_users_to_release(const struct state *state, GTree *values)
+{
+    g_autoptr(GTree) users = users_of(state, values);
+    GTree *names = g_tree_new_full(compare_keys, NULL, g_free, NULL);
+    bool has_changes = secrets_have_changes(values);
+    EACH_TREE_KEY (const char, name, users)
+        if (needs_release(state, name, has_changes)) g_tree_insert(names, g_strdup(name), NULL);
+    return names;
+}
+
+/* Whether a release of the values to `users` would do all that the active rollout has left to do.
+ */
+static bool takes_over(const struct state *state, const struct rollout *older, GTree *values,
+                       GTree *users)
+{
+    if (rollout_only_watches(older)) return true;
+    EACH_IN (const struct change, change, older->changes, older->change_count) {
+        if (change->unchanged) continue;
+        if (g_tree_lookup_node(users, change->name) == NULL) return false;
+        if (!spec_equal(revision_spec(change->from), revision_spec(change->to))) return false;
+    }
+    return secret_set_covers_pending(state, values, older->head->create_index);
+}
+
+static bool holds_any(const struct rollout *rollout, GHashTable *names)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (!change->unchanged && g_hash_table_contains(names, change->name)) return true;
+    return false;
+}
+
+/* Superseding another release would abort it as a side effect, and joining it would make each the
+ * hostage of the other's failure. `listed` may be NULL. */
+static bool check_holders(const struct state *state, GTree *values, GTree *users,
+                          GHashTable *listed, struct fault *fault)
+{
+    g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+    EACH_TREE_KEY (const char, name, users) {
+        for (enum layer layer = 0; layer < LAYERS; layer++) {
+            const struct change *change = state_change_in(state, layer, name);
+            if (change == NULL || !g_hash_table_add(seen, change->rollout)) continue;
+            const struct rollout *holder = change->rollout;
+            if (listed != NULL && holds_any(holder, listed)) continue;
+            if (takes_over(state, holder, values, users)) continue;
+            fault_set(fault, FAULT_CONFLICT, "",
+                      "cannot change the secrets of '%s' during rollout %s", name,
+                      holder->head->id);
+            return fault_advise(fault, ADVICE_END_ROLLOUT, holder->head->id, NULL);
+        }
+    }
+    return true;
+}
+
+bool secrets_check_users(const struct state *state, GTree *values, const GPtrArray *plan,
+                         struct fault *fault)
+{
+    g_autoptr(GTree) users = secrets_users_to_release(state, values);
+    if (g_tree_nnodes(users) == 0) return true;
+    g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_POINTER (const Brood__PlanStep, step, plan)
+        g_hash_table_add(listed, step->name);
+    return check_holders(state, values, users, listed, fault);
+}
+
+/* Whether the workload's release is of the request's values, and has not failed. */
+static bool is_under_way(const struct state *state, const struct secrets_request *request,
+                         GTree *values, const struct change *change)
+{
+    if (change == NULL) return false;
+    const Brood__Rollout *head = change->rollout->head;
+    if (head->kind != ROLLOUT_KIND(SECRETS) || head->n_failing > 0) return false;
+    if (request->force && secrets_pending(state, head->create_index) != 0) return false;
+    return secrets_match_rollout(state, values, head->create_index);
+}
+
+/* The number of the rollout that a repeated request has to wait for, or 0. */
+static uint64_t find_repeated(const struct state *state, const struct secrets_request *request,
+                              GTree *values)
+{
+    if (request->changes_spec) return 0;
+    g_autoptr(GTree) names = users_of(state, values);
+    if (g_tree_nnodes(values) == 0) g_tree_insert(names, g_strdup(request->name), NULL);
+    EACH_TREE_KEY (const char, name, names) {
+        const struct change *change = state_change_in(state, LAYER_RELEASE, name);
+        if (is_under_way(state, request, values, change))
+            return change->rollout->head->create_index;
+    }
+    return 0;
+}
+
+static bool check_not_in_doubt(const struct state *state, const char *name, struct fault *fault)
+{
+    g_autoptr(GPtrArray) children = workload_children(state, name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (child_is_in_doubt(child))
+            return fault_set(fault, FAULT_CONFLICT, "",
+                             "the recovered spec of '%s' may be out of date: apply its current "
+                             "manifest, with the new secrets",
+                             child->name);
+    return true;
+}
+
+bool secrets_check_request(const struct state *state, const struct secrets_request *request,
+                           GTree *values, struct fault *fault)
+{
+    if (values == NULL || find_repeated(state, request, values) != 0) return true;
+    g_autoptr(GTree) users = secrets_users_to_release(state, values);
+    if (request->changes_spec) g_tree_insert(users, g_strdup(request->name), NULL);
+    const struct change *replaced = NULL;
+    EACH_TREE_KEY (const char, name, users) {
+        if (!check_not_in_doubt(state, name, fault)) return false;
+        if (replaced == NULL) replaced = state_change(state, name);
+    }
+    if (!check_holders(state, values, users, NULL, fault)) return false;
+    return g_tree_nnodes(users) == 0 || check_rollout_capacity(state, replaced, fault);
+}
+
+uint64_t secrets_apply_request(struct state *state, const struct secrets_request *request,
+                               GTree *values, struct rollout *draft)
+{
+    if (values == NULL) return 0;
+    uint64_t earlier = find_repeated(state, request, values);
+    if (earlier != 0) return earlier;
+    g_autoptr(GTree) users = secrets_users_to_release(state, values);
+    bool is_release = draft != NULL || g_tree_nnodes(users) > 0;
+    secrets_store(state, values, NULL, 0, is_release);
+    if (!is_release) return 0;
+    if (draft == NULL) {
+        const char *application = application_named_by(state, request->name);
+        draft = rollout_draft(state, ROLLOUT_KIND(SECRETS), request->pace);
+        draft->head->application = g_strdup(application);
+        draft->head->message = g_strdup_printf("change secrets of '%s'", application);
+        draft->head->by = g_strdup(request->by);
+    }
+    return rollout_of_secrets(state, draft, users, request->force);
 }
 
 /* --------------------------------------------------------------- PutSecrets */
@@ -614,6 +745,12 @@ static bool refuse_unknown_application(const struct state *state, const char *na
                      name, name);
 }
 
+static struct secrets_request request_of(const Brood__PutSecrets *command)
+{
+    return (struct secrets_request){
+        .name = command->name, .by = command->by, .force = command->force};
+}
+
 bool check_put_secrets(const struct state *state, const Brood__PutSecrets *command,
                        struct apply_result *result)
 {
@@ -622,7 +759,8 @@ bool check_put_secrets(const struct state *state, const Brood__PutSecrets *comma
     if (!state_secret_scope(state, command->name, &scope))
         return refuse_unknown_application(state, command->name, fault);
     if (!author_check(command->by, fault)) return false;
-    if (!secrets_check_rotation(state, result->secrets, fault)) return false;
+    struct secrets_request request = request_of(command);
+    if (!secrets_check_request(state, &request, result->secrets, fault)) return false;
     bool has_changes = secrets_have_changes(result->secrets);
     bool deletes = false;
     EACH_REPEATED (const Brood__SecretEntry, entry, command->spec, secrets) {
@@ -637,33 +775,13 @@ bool check_put_secrets(const struct state *state, const Brood__PutSecrets *comma
     result->plan = g_ptr_array_new_with_free_func(message_free);
     g_autoptr(GTree) users = users_of(state, result->secrets);
     EACH_TREE_KEY (const char, name, users) {
-        if (!has_changes && !workload_has_old_secrets(state, name)) continue;
+        if (!has_changes && !needs_release(state, name, false)) continue;
         Brood__PlanStep *step = plan_step_new(name, "update");
-        describe_rotation(state, step);
+        describe_new_values(state, step);
         g_ptr_array_add(result->plan, step);
     }
     result->changed = has_changes || deletes || result->plan->len > 0;
     return true;
-}
-
-uint64_t secrets_rollout_of(const struct state *state, const char *name)
-{
-    const struct change *change =
-        state_change_in(state, LAYER_OPERATION, name) ?: state_change(state, name);
-    if (change == NULL) return 0;
-    const Brood__Rollout *head = change->rollout->head;
-    bool changes_secrets = change->rotates || head->kind == ROLLOUT_KIND(SECRETS);
-    /* One that awaits promotion has no process that is still trying them. */
-    return changes_secrets && !head->awaits_promotion ? head->create_index : 0;
-}
-
-uint64_t secrets_rollout_of_any(const struct state *state, GTree *workloads)
-{
-    EACH_TREE_KEY (const char, name, workloads) {
-        uint64_t number = secrets_rollout_of(state, name);
-        if (number != 0) return number;
-    }
-    return 0;
 }
 
 void apply_put_secrets(struct state *state, const Brood__PutSecrets *command,
@@ -678,8 +796,6 @@ void apply_put_secrets(struct state *state, const Brood__PutSecrets *command,
         announce(state, stored, "secret_removed");
         g_tree_remove(state->secrets, stored);
     }
-    g_autoptr(GTree) users = secrets_store(state, result->secrets, NULL, 0, false);
-    result->rollout = secrets_rotate(state, command->name, users, command->by);
-    /* A repeated request must not succeed while the last process is still trying the value. */
-    if (result->rollout == 0) result->rollout = secrets_rollout_of_any(state, users);
+    struct secrets_request request = request_of(command);
+    result->rollout = secrets_apply_request(state, &request, result->secrets, NULL);
 }

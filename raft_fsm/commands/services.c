@@ -13,7 +13,6 @@
 #include "raft_fsm/commands/secrets.h"
 #include "raft_fsm/rollout/removal.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications.h"
@@ -189,7 +188,7 @@ static bool check_keeps_pace(const struct change *change, const Brood__Pace *pac
     return fault_advise(fault, ADVICE_OMIT_PACE, NULL, NULL);
 }
 
-/* The restart, reload or rotation of the workload, or else its release; or NULL. */
+/* The restart or reload of the workload, or else its release; or NULL. */
 static const struct change *change_to_amend(const struct state *state, const char *name)
 {
     const struct change *change = state_change_in(state, LAYER_OPERATION, name);
@@ -257,6 +256,16 @@ static bool plan_reload(const struct state *state, const struct workload *worklo
     return plan_rollout(state, workload, command, ROLLOUT_KIND(RELOAD), intent, fault);
 }
 
+static struct secrets_request secrets_request_of(const Brood__WorkloadRequest *command,
+                                                 bool changes_spec)
+{
+    return (struct secrets_request){.name = command->names[0],
+                                    .by = command->by,
+                                    .pace = command->pace,
+                                    .force = command->force,
+                                    .changes_spec = changes_spec};
+}
+
 /* command_merge_secrets has made the request's spec the workload's whole spec. */
 static bool plan_secrets(const struct state *state, const struct workload *workload,
                          const Brood__WorkloadRequest *command, struct intent *intent,
@@ -265,20 +274,15 @@ static bool plan_secrets(const struct state *state, const struct workload *workl
     const struct change *change = state_change(state, workload->name);
     if (!check_stays(workload, change, fault)) return false;
     if (intent->secrets == NULL) return true;
-    if (!secrets_check_rotation(state, intent->secrets, fault)) return false;
     const struct revision *wanted = workload->wanted;
     const struct spec *stored = wanted->spec;
     g_autoptr(spec_scope) spec = spec_new(command->spec);
     intent->to = workload_revise(workload, spec, wanted->count, wanted->rule, NULL);
-    if (spec_equal(spec, stored)) return true;
+    struct secrets_request request = secrets_request_of(command, !spec_equal(spec, stored));
+    if (!secrets_check_request(state, &request, intent->secrets, fault)) return false;
+    if (!request.changes_spec) return true;
     if (wanted->count != COUNT_SINGLE && adoption_doubts_spec(state, workload->name, stored, NULL))
         return fault_set(fault, FAULT_CONFLICT, "", "'%s': " REASON_DOWNGRADE, workload->name);
-    if (change != NULL && !rollout_only_watches(change->rollout) &&
-        change->rollout->head->kind != ROLLOUT_KIND(SCALE) && !rollout_keeps_specs(change->rollout))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "cannot add or remove a secret of '%s' during rollout %s: wait for that "
-                         "rollout, or abort it",
-                         change->name, change->rollout->head->id);
     g_autoptr(GPtrArray) replicas = workload_children(state, workload->name);
     EACH_POINTER (const struct child_record, replica, replicas) {
         if (child_is_in_doubt(replica))
@@ -523,21 +527,14 @@ static uint64_t amend_count(struct state *state, const char *name, struct intent
     return intent->draft != NULL ? rollout_begin(state, g_steal_pointer(&intent->draft)) : number;
 }
 
-/* Even values that are already stored finish an earlier rotation that was aborted. */
 static void apply_secrets(struct state *state, const Brood__WorkloadRequest *command,
                           struct intent *intent, struct apply_result *result)
 {
-    g_autoptr(GTree) users = secrets_store(state, intent->secrets, NULL, 0, false);
+    struct secrets_request request = secrets_request_of(command, intent->draft != NULL);
+    result->rollout =
+        secrets_apply_request(state, &request, intent->secrets, g_steal_pointer(&intent->draft));
     secrets_claim(state, command->spec);
-    const char *application = application_name(command->names[0], intent->to->spec);
-    if (intent->draft != NULL)
-        result->rollout = rotation_begin(state, g_steal_pointer(&intent->draft), users);
-    else result->rollout = secrets_rotate(state, application, users, command->by);
-    result->changed = result->rollout != 0 || secrets_have_changes(intent->secrets);
-    /* A repeated request must not succeed while the last process is still trying the change. */
-    if (result->rollout == 0)
-        result->rollout =
-            secrets_rollout_of(state, command->names[0]) ?: secrets_rollout_of_any(state, users);
+    if (result->rollout == state->index) result->changed = true;
 }
 
 /* Stops that begin in one command are ordered by stops_advance. */

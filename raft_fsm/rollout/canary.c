@@ -20,8 +20,9 @@
 static bool needs_canaries(const struct change *change)
 {
     const Brood__Rollout *head = change->rollout->head;
-    return change->update->canary > 0 && !head->promoted && head->kind == ROLLOUT_KIND(APPLY) &&
-           !change->only_rotates;
+    /* The workloads that an apply does not list come after its promotion. */
+    if (head->kind == ROLLOUT_KIND(APPLY) && change->only_secrets) return false;
+    return change->update->canary > 0 && !head->promoted && rollout_deploys(change->rollout);
 }
 
 bool canary_needs_promotion(const struct change *change)
@@ -270,7 +271,7 @@ static bool is_held_back(const struct state *state, const struct change *change,
     if (supervisor == NULL || supervisor->removing) return false;
     const Brood__Rollout *head = change->rollout->head;
     bool tries_sleeper = change->canary_state.uses_sleeper && !change->canary_state.has_passed;
-    return head->kind == ROLLOUT_KIND(APPLY) &&
+    return rollout_deploys(change->rollout) &&
            (head->state == ROLLOUT(PAUSED) || tries_sleeper || canary_needs_promotion(change) ||
             canary_postpones(state, change));
 }
@@ -303,6 +304,7 @@ const struct revision *canary_proven(const struct state *state, const struct wor
                                      const char *name)
 {
     const struct change *release = state_change_in(state, LAYER_RELEASE, workload->name);
+    if (release != NULL && release->only_secrets) release = NULL;
     if (release != NULL && !canary_includes(release, name)) return canary_accepted(state, workload);
     if (release != NULL || workload->ran_well) return workload->wanted;
     const struct revision *serving = workload_serving(state, workload);

@@ -7,10 +7,10 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/releases.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/worker_health.h"
@@ -143,7 +143,7 @@ const struct revision *workload_fallback(const struct state *state, const char *
     if (workload == NULL) return NULL;
     const struct change *older = state_change(state, name);
     bool supersedes = older != NULL && older->from != NULL && older->rollout->head->release &&
-                      older->rollout->head->kind == ROLLOUT_KIND(APPLY);
+                      rollout_deploys(older->rollout) && !older->only_secrets;
     if (supersedes && !workload_ran_well(state, workload)) return older->from;
     bool is_unborn = workload->wanted->count == COUNT_SINGLE && workload->last_good == NULL &&
                      state_single_child(state, name) == NULL && !workload_has_replicas(state, name);
@@ -152,13 +152,11 @@ const struct revision *workload_fallback(const struct state *state, const char *
 
 /* -------------------------------------------------------------- superseding */
 
-/* A rollout that has a failed step and is rolled back has failed. Any other is aborted. Invalidates
- * pointers to the draft's changes. */
+/* A rollout that has a failed step and is rolled back has failed. Any other is aborted. */
 static void rollout_supersede(struct state *state, const struct rollout *older,
                               struct rollout *draft)
 {
     Brood__Rollout *head = draft->head;
-    rotation_inherit(state, draft, older);
     struct rollout *own = rollout_edit(state, older);
     bool is_undone = draft->undoes == own->head->create_index;
     bool has_failed = is_undone && own->head->n_failing > 0;
@@ -228,8 +226,7 @@ static void inherit_surge_replicas(struct state *state, struct rollout *draft)
 
 void change_put_workload(struct state *state, const struct change *change)
 {
-    /* A rotation stores only the count of a scaling request that has joined it. */
-    if (change->to == NULL || (change->only_rotates && change->unchanged)) return;
+    if (change->to == NULL) return;
     struct workload_origin origin = {
         .by_rollout = true,
         .deployed = change_follows_order(change) || state_workload(state, change->name) == NULL,
@@ -249,7 +246,7 @@ static bool is_stored(const struct state *state, const struct change *change)
 static bool is_release(const struct rollout *rollout)
 {
     Brood__Rollout__Kind kind = rollout->head->kind;
-    if (kind != ROLLOUT_KIND(APPLY)) return kind == ROLLOUT_KIND(ROLLBACK);
+    if (!rollout_deploys(rollout)) return kind == ROLLOUT_KIND(ROLLBACK);
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         if (change->tries_secrets) return true;
         if (!change->unchanged && !change_is_irreversible(change) &&
@@ -298,9 +295,8 @@ static uint64_t begin(struct state *state, struct rollout *draft, const GArray *
     EACH_IN (struct change, change, draft->changes, draft->change_count) {
         const struct spec *from = revision_spec(change->from), *to = revision_spec(change->to);
         if (from == NULL || to == NULL || to->rare->secrets == NULL) continue;
-        if (strcmp(from->application, to->application) == 0) continue;
-        change->rotates = true; /* the names now mean the values of another application */
-        if (rollout_is_rollback(draft)) secrets_follow_rollback(state, change->name, from, to);
+        if (rollout_is_rollback(draft) && strcmp(from->application, to->application) != 0)
+            secrets_follow_rollback(state, change->name, from, to);
     }
     MESSAGE_SET(draft->head, release, is_release(draft));
     draft->progress_index = state->index;
@@ -313,18 +309,77 @@ static uint64_t begin(struct state *state, struct rollout *draft, const GArray *
     return state->index;
 }
 
+/* Derives the steps of the draft's changes from the position `first` on. */
+static void derive_steps_from(const struct state *state, struct rollout *draft, size_t first)
+{
+    if (first == draft->change_count) return;
+    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_IN (const struct step, step, draft->steps, draft->step_count)
+        g_hash_table_add(taken, step->name);
+    for (size_t i = first; i < draft->change_count; i++) {
+        struct change *change = &draft->changes[i];
+        if (!change->unchanged) change_derive_steps(state, change, !change->has_no_fallback, taken);
+    }
+}
+
 uint64_t rollout_begin_instead(struct state *state, struct rollout *draft, const GArray *rivals,
                                const GPtrArray *targets)
 {
-    g_autoptr(GHashTable) taken = g_hash_table_new(g_str_hash, g_str_equal);
-    EACH_IN (struct change, change, draft->changes, draft->change_count)
-        if (!change->unchanged) change_derive_steps(state, change, !change->has_no_fallback, taken);
+    derive_steps_from(state, draft, 0);
     return begin(state, draft, rivals, targets);
 }
 
 uint64_t rollout_begin(struct state *state, struct rollout *draft)
 {
     return rollout_begin_instead(state, draft, NULL, NULL);
+}
+
+/* ------------------------------------------------------------------ secrets */
+
+static bool uses_pending_value(const struct state *state, const struct change *change)
+{
+    struct secret_scope scope = secret_scope_of(change->to->spec->application, change->name);
+    for (char **name = change->to->spec->rare->secrets; name != NULL && *name != NULL; name++) {
+        const Brood__SecretRecord *record =
+            state_secret_for(state, scope, *name, change->rollout->head->create_index);
+        if (record != NULL && record->rollout != 0) return true;
+    }
+    return false;
+}
+
+/* Appends a change for each of the `users` that the draft lacks. */
+static void add_secret_users(const struct state *state, struct rollout *draft, GTree *users)
+{
+    if (g_tree_nnodes(users) == 0) return;
+    g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_IN (const struct change, change, draft->changes, draft->change_count)
+        g_hash_table_add(listed, change->name);
+    EACH_TREE_KEY (const char, name, users) {
+        const struct workload *workload = state_workload(state, name);
+        if (g_hash_table_contains(listed, name)) continue;
+        struct change user = {.name = (char *)name,
+                              .from = workload->wanted,
+                              .to = workload->wanted,
+                              .update = workload->wanted->rule->update,
+                              .only_secrets = true};
+        struct change *change = rollout_add_change(draft, &user);
+        change->tries_secrets = uses_pending_value(state, change);
+    }
+}
+
+uint64_t rollout_of_secrets(struct state *state, struct rollout *draft, GTree *users, bool force)
+{
+    EACH_IN (struct change, change, draft->changes, draft->change_count)
+        change->tries_secrets = uses_pending_value(state, change);
+    add_secret_users(state, draft, users);
+    if (force) {
+        secrets_end_pending(state, state->index, true);
+        EACH_POINTER (Brood__UpdatePolicy, update, draft->policies) {
+            MESSAGE_SET(update, canary, 0);
+            MESSAGE_SET(update, on_failure, ON_FAILURE(CONTINUE));
+        }
+    }
+    return rollout_begin(state, draft);
 }
 
 /* ---------------------------------------------------------------- manifests */
@@ -438,17 +493,6 @@ static void set_first_release_defaults(const struct state *state, struct rollout
     }
 }
 
-static bool uses_pending_value(const struct state *state, const struct change *change)
-{
-    struct secret_scope scope = secret_scope_of(change->to->spec->application, change->name);
-    for (char **name = change->to->spec->rare->secrets; name != NULL && *name != NULL; name++) {
-        const Brood__SecretRecord *record =
-            state_secret_for(state, scope, *name, change->rollout->head->create_index);
-        if (record != NULL && record->rollout != 0) return true;
-    }
-    return false;
-}
-
 /* Also adds each spec to the digest, now that all are at hand in packed form. */
 static void add_changes(const struct state *state, struct rollout *draft,
                         const Brood__ApplyManifest *command, const struct manifest_plan *plan)
@@ -481,12 +525,13 @@ static void add_changes(const struct state *state, struct rollout *draft,
         bool stays = is_stored(state, change);
         change->tries_secrets = change->to != NULL && uses_pending_value(state, change);
         change->repeats_job = change->tries_secrets && change_is_job(change) && planned->restarts;
-        change->rotates = change->tries_secrets || workload_has_old_secrets(state, change->name);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
         keep_recovered(state, change);
-        change->unchanged =
-            stays && change->step_count == 0 && !canary_is_open(state, change->name);
+        /* A child that starts before a value is committed will need a step. */
+        bool may_need_steps = change->tries_secrets && !spec_is_job(change->to->spec);
+        change->unchanged = stays && change->step_count == 0 && !may_need_steps &&
+                            !canary_is_open(state, change->name);
         if (change->unchanged) revision_set(&change->from, now->wanted);
     }
     set_first_release_defaults(state, draft);
@@ -568,15 +613,14 @@ uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *co
 {
     struct rollout *draft = draft_of(state, command, plan);
     add_changes(state, draft, command, plan);
-    rotation_add_workloads(state, draft, plan->rotated);
+    size_t entries = draft->change_count;
+    add_secret_users(state, draft, plan->secret_users);
+    derive_steps_from(state, draft, entries);
     g_autoptr(GArray) rivals = g_array_new(FALSE, FALSE, sizeof(uint64_t));
     const struct rollout *same = newest_with_digest(state, draft->digest);
     g_autoptr(GPtrArray) holders = manifest_rivals(state, command, plan->steps);
     EACH_POINTER (const struct rollout, older, holders)
         if (older != same && !rollout_keeps_specs(older))
-            g_array_append_val(rivals, older->head->create_index);
-    EACH_ACTIVE_ROLLOUT (older, state)
-        if (rotation_contends(state, older, plan->rotated))
             g_array_append_val(rivals, older->head->create_index);
     bool may_join =
         rivals->len == 0 && same != NULL &&

@@ -4,7 +4,6 @@
 #include "lib/model/spec/spec_privilege.h"
 #include "raft_fsm/child/spec_change.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/runs.h"
 
@@ -13,8 +12,8 @@ static bool restarts_any(const struct state *state, const struct change *change)
 {
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     EACH_POINTER (const struct child_record, child, children) {
-        if (change->rotates && change_restarts_child(state, change, child)) return true;
-        if (child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
+        if (change_restarts_child(state, change, child)) return true;
+        if (change->only_secrets || child->desired != BROOD__DESIRED__DESIRED_RUNNING ||
             spec_equal(child->spec, revision_spec(change->to)))
             continue;
         /* A scheduled job gets the spec with its next run. */
@@ -126,7 +125,7 @@ void rollout_preview(const struct state *state, const struct rollout *rollout, G
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
         bool alters_policy = change_alters_policy(state, change);
         bool is_shown = alters_policy && !change_is_irreversible(change);
-        if (change->only_rotates || (change->unchanged && !is_shown)) continue;
+        if (change->unchanged && !is_shown) continue;
         change_preview(state, change, rollout->head->kind, plan);
         if (!alters_policy) continue;
         Brood__PlanStep *step = plan->pdata[plan->len - 1];

@@ -5,7 +5,6 @@
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/host_claims.h"
@@ -215,7 +214,7 @@ static struct change change_towards(const struct state *state, const struct goal
     change.was_stopped =
         now != NULL ? now->stopped
                     : (goal->latest != NULL && goal->latest->was_stopped) || change_is_job(&change);
-    change.rotates = workload_has_old_secrets(state, goal->name);
+    change.only_secrets = goal->undone != NULL && goal->undone->only_secrets;
     bool has_tried = goal->undone != NULL && goal->undone->tries_secrets;
     change.unchanged = is_in_place(state, &change, goal->part->retries || has_tried);
     return change;
@@ -483,7 +482,6 @@ uint64_t rollback_begin(struct state *state, struct rollback *rollback)
             rollout_restart_siblings(state, undone);
         }
         rollout_withdraw_runs(state, undone);
-        rotation_inherit(state, draft, undone);
     }
     uint64_t number = rollout_begin_instead(state, draft, rollback->undone, rollback->targets);
     EACH_POINTER (Brood__SupervisorSpec, spec, rollback->settings) {

@@ -23,7 +23,6 @@
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/suspension.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/rollout/workload_changes.h"
@@ -61,8 +60,8 @@ static bool has_quit(const struct state *state, const struct step *step,
                      const struct child_record *child)
 {
     /* A spec that has run well must still survive the stable time after a restart or reload. */
-    if (rollout_keeps_specs(step->change->rollout) && step->state != STEP(DONE))
-        return child_is_completed_server(child);
+    bool keeps_spec = rollout_keeps_specs(step->change->rollout) || step->change->only_secrets;
+    if (keeps_spec && step->state != STEP(DONE)) return child_is_completed_server(child);
     return !change_is_job(step->change) && child_has_quit(state, child);
 }
 
@@ -303,11 +302,12 @@ static void begin_reload(struct state *state, struct step *step, const struct ch
 static void begin_restart(struct state *state, struct step *step, const struct child_record *child)
 {
     if (child->desired != BROOD__DESIRED__DESIRED_RUNNING) return;
-    bool rotates = step->change->rollout->head->kind != ROLLOUT_KIND(RESTART);
+    bool for_secrets = step->change->rollout->head->kind != ROLLOUT_KIND(RESTART);
     /* The process may be newer than the request, as it is after a suspension. */
-    if (!rotates && child->epoch > step->change->rollout->head->create_index) retry(state, step);
-    else if (rotates && !change_restarts_child(state, step->change, child)) retry(state, step);
-    else if (rotates && child_is_in_doubt(child))
+    if (!for_secrets && child->epoch > step->change->rollout->head->create_index)
+        retry(state, step);
+    else if (for_secrets && !change_restarts_child(state, step->change, child)) retry(state, step);
+    else if (for_secrets && child_is_in_doubt(child))
         step_fail(state, step, NULL, "its recovered spec may be out of date: apply its manifest");
     else rollout_request_child(state, step->name, BROOD__CHILD_REQUEST__KIND__RESTART);
 }
@@ -325,7 +325,7 @@ static void create_child(struct state *state, const struct step *step)
                                   .completed = initial == INITIALLY(COMPLETED)};
     if (change->to->count == COUNT_PER_NODE)
         origin.pinned_node = per_node_node_of(state, change->name, step->name);
-    bool keeps_specs = rollout_layer(change->rollout) == LAYER_OPERATION;
+    bool keeps_specs = rollout_layer(change->rollout) == LAYER_OPERATION || change->only_secrets;
     child_create(state, name, keeps_specs ? canary_proven(state, workload, name) : change->to,
                  &origin);
 }
@@ -340,11 +340,11 @@ static bool is_stranded_already(const struct step *step, const struct child_reco
             (change->from != NULL && spec_equal(child->spec, revision_spec(change->from))));
 }
 
-/* Whether the process has adopted its new spec without the restart that its secrets need. */
+/* Whether the process has the target, but has adopted it or started without the new secrets. */
 static bool keeps_old_secrets(const struct state *state, const struct step *step)
 {
     const struct child_record *child = state_child(state, step->name);
-    return step->disrupts && step->change->rotates && child != NULL && child->node != NULL &&
+    return step->disrupts && child != NULL && child->node != NULL &&
            child->assigned_generation == child->generation &&
            change_restarts_child(state, step->change, child);
 }
@@ -387,9 +387,9 @@ static void step_begin(struct state *state, struct step *step)
         if (step->action != STEP_ACTION(NONE)) {
             child_update(state, child, step->change->to, NULL);
             adoption_confirm(state, state_child(state, name));
-            if (keeps_old_secrets(state, step))
-                rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
         }
+        if (keeps_old_secrets(state, step))
+            rollout_request_child(state, name, BROOD__CHILD_REQUEST__KIND__RESTART);
         if (!change_starts_no_run(step->change)) retry(state, step);
     }
 }
@@ -469,9 +469,18 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct rollou
 
 /* ------------------------------------------------------- ending */
 
+static bool has_only_target(const struct state *state, const struct change *change)
+{
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children)
+        if (!spec_equal(child->spec, change->to->spec)) return false;
+    return true;
+}
+
 /* Have all of its children passed with the target, and has one of them run it? */
 static bool has_run_well(const struct state *state, const struct change *change)
 {
+    if (change->only_secrets && !has_only_target(state, change)) return false;
     bool returns = rollout_is_rollback(change->rollout), has_run = returns;
     if (change->to == NULL || change->has_no_fallback || (returns && change_is_job(change)))
         return false;
@@ -632,7 +641,7 @@ static void end_stranded(struct state *state, struct rollout *rollout)
         "spec as soon as it can%s",
         last->name, last->reason,
         secrets_pending(state, head->create_index) != 0
-            ? ". The new values of secrets are discarded, so apply again"
+            ? ". The new values of secrets are discarded, so set them again"
             : "");
     rollout_end(state, rollout, ROLLOUT(FAILED), reason);
 }
@@ -675,10 +684,8 @@ static void pace(struct state *state, struct rollout *rollout)
     if (rollout->by_state[STEP(WAITING)] > 0 && !keeps_token(state, rollout, NULL)) return;
     if (!canary_review(state, rollout)) return;
     struct pacer_conclusion conclusion = carry_out_plan(state, rollout);
-    if (conclusion.outcome == PACER_SUCCEEDED) {
-        g_free(conclusion.reason);
-        conclusion = rotation_advance(state, rollout);
-    }
+    if (conclusion.outcome == PACER_SUCCEEDED && rollout_add_late_steps(state, rollout))
+        conclusion.outcome = PACER_CONTINUES;
     switch (conclusion.outcome) {
     case PACER_CONTINUES: record_block(state, rollout, &conclusion); break;
     case PACER_NEEDS_PROMOTION:
@@ -724,11 +731,12 @@ static void handle_failure(struct state *state, struct rollout *rollout, bool ha
     const Brood__Rollout *head = rollout->head;
     bool returns = rollout_is_rollback(rollout);
     const char *prefix = returns ? "the rollback has stopped, because " : "";
-    if (!returns && head->kind != ROLLOUT_KIND(RESTART) && rotation_has_failed(state, rollout))
+    if (head->kind == ROLLOUT_KIND(SECRETS) && rollout->changes[0].only_secrets &&
+        secrets_pending(state, head->create_index) == 0)
         prefix = "the new secrets remain stored, but ";
     g_autofree char *reason = rollout_last_failure(rollout, prefix);
     Brood__UpdatePolicy__OnFailure on_failure = failure_action(rollout);
-    bool keeps_specs = rollout_keeps_specs(rollout) || rotation_has_failed(state, rollout);
+    bool keeps_specs = rollout_keeps_specs(rollout);
     bool has_no_way_back = returns || (keeps_specs && on_failure != ON_FAILURE(PAUSE));
     if (has_no_way_back || (on_failure == ON_FAILURE(CONTINUE) && !has_open_steps)) {
         rollout_end(state, rollout, ROLLOUT(FAILED), reason);

@@ -32,14 +32,19 @@ struct manifest_plan {
     const GPtrArray
         *steps; /* Brood__PlanStep *: one for each entry, then one for each pruned name */
     bool has_changes;
-    /* Only for rollout_of_manifest: its keys are the workloads whose secrets have new values. */
-    GTree *rotated;
+    /* Only for rollout_of_manifest: its keys are the workloads that use a new value of a secret. */
+    GTree *secret_users;
     const GPtrArray *supervisors; /* Brood__SupervisorStep * */
 };
 /* Called before any child is changed. Returns the number of the rollout that carries out the
  * plan. That is a new one, unless the same manifest is being deployed or has been. */
 uint64_t rollout_of_manifest(struct state *state, const Brood__ApplyManifest *command,
                              const struct manifest_plan *plan);
+/* Begins the release of the current command's values of secrets, and returns its number. Takes
+ * ownership of `draft`, which has the kind SECRETS, and a change for each spec that it alters. The
+ * keys of `users` are the names of the workloads that need the values. With `force`, these are
+ * committed at once, and no failure stops the rollout. */
+uint64_t rollout_of_secrets(struct state *state, struct rollout *draft, GTree *users, bool force);
 /* The active rollouts, each once, that hold a name of the plan or that the manifest prunes. The
  * caller unrefs the array, which borrows them. */
 GPtrArray *manifest_rivals(const struct state *state, const Brood__ApplyManifest *command,
@@ -92,8 +97,17 @@ void step_follow_child(struct state *state, struct step *step);
 /* Adjusts the steps of per-node services after `node` has changed. `changes` holds at least one
  * struct change of one active rollout, in its order. Invalidates pointers to its steps. */
 void changes_follow_node(struct state *state, GPtrArray *changes, const char *node);
-/* Adds a restart for each child with old secrets to such `changes`, whose steps have ended. */
-void changes_add_restarts(struct state *state, GPtrArray *changes);
+/* Whether the child needs a restart to get the values of secrets that the change's release gives. A
+ * job never does. A rollback restarts only the children that have a value which was never
+ * committed. */
+bool change_restarts_child(const struct state *state, const struct change *change,
+                           const struct child_record *child);
+/* Whether the child is a job that has to run again, once its present run, if any, has completed. */
+bool change_repeats_job(const struct state *state, const struct change *change,
+                        const struct child_record *child);
+/* Called when all steps of an active rollout have ended. Adds one for each child that has started
+ * with other values of secrets meanwhile, and returns whether there was any. */
+bool rollout_add_late_steps(struct state *state, struct rollout *rollout);
 /* ---- preview.c: for dry runs. `plan` takes ownership of the Brood__PlanStep * that are added. */
 /* Sets `keys` and `data`. The workload gets this application and count; NULL and 0 remove it. */
 void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const char *application,

@@ -275,7 +275,7 @@ static bool is_postponed(const struct pacer *pacer, const struct change *change)
 /* A restart or reload lists dependencies first, so ignoring the later changes breaks any cycle. */
 static struct decision check_dependencies(const struct pacer *pacer, const struct change *change)
 {
-    if (!rollout_keeps_specs(pacer->rollout) || change->only_rotates) return decided(MAY_BEGIN);
+    if (!rollout_keeps_specs(pacer->rollout)) return decided(MAY_BEGIN);
     for (char **name = change->to->spec->rare->stop_before; name != NULL && *name != NULL; name++) {
         const struct change *other = state_change_in(pacer->state, LAYER_OPERATION, *name);
         if (other == NULL || other->rollout != pacer->rollout || other >= change) continue;
@@ -285,9 +285,24 @@ static struct decision check_dependencies(const struct pacer *pacer, const struc
     return decided(MAY_BEGIN);
 }
 
+/* A workload that only shares a secret gets its new value once the manifest's entries, whose
+ * changes come first, have passed with it. */
+static struct decision check_entries(const struct pacer *pacer)
+{
+    EACH_CHANGE_WITH_STEP (entry, pacer->rollout, STEPS_OPEN_PUT | STEPS_ABANDONED) {
+        if (entry->only_secrets) break;
+        enum reason reason = check_earlier_change(pacer, entry);
+        if (reason == PREREQUISITE_FAILED) return decided(reason);
+        if (reason != MAY_BEGIN) return all_wait(reason, PUT_QUEUES);
+    }
+    return decided(MAY_BEGIN);
+}
+
 static struct decision check_order(const struct pacer *pacer, const struct change *change)
 {
     if (is_postponed(pacer, change)) return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
+    if (change->only_secrets && pacer->rollout->head->kind == ROLLOUT_KIND(APPLY))
+        return check_entries(pacer);
     if (!change_follows_order(change)) return check_dependencies(pacer, change);
     struct tally *tally = tally_of(pacer, change);
     struct decision *order = &tally->order;
@@ -418,8 +433,8 @@ static enum absence evaluate_absence(const struct child_record *peer, void *data
         if (!pacer->moving && is_held(pacer, its)) return ABSENCE_IGNORED;
         if (its->state == STEP(FAILED)) {
             if (its->action != STEP_ACTION(NONE)) return ABSENCE_EXCUSED;
-            bool is_release = pacer->rollout->head->kind == ROLLOUT_KIND(APPLY);
-            return is_release && its->disrupts ? ABSENCE_EXCUSED : ABSENCE_COUNTS;
+            return rollout_deploys(pacer->rollout) && its->disrupts ? ABSENCE_EXCUSED
+                                                                    : ABSENCE_COUNTS;
         }
     }
     bool returns = rollout_is_rollback(pacer->rollout);

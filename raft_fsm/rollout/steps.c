@@ -4,8 +4,9 @@
 #include "lib/model/spec/spec_diff.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/rollout/rollout.h"
-#include "raft_fsm/rollout/secret_rotation.h"
 #include "raft_fsm/rollout/worker_trial.h"
+#include "raft_fsm/store/runs.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/serving.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
@@ -43,6 +44,23 @@ static bool disrupts(struct derivation *derivation, const struct spec *from)
     return derivation->disrupts;
 }
 
+bool change_restarts_child(const struct state *state, const struct change *change,
+                           const struct child_record *child)
+{
+    if (rollout_layer(change->rollout) != LAYER_RELEASE) return false;
+    if (spec_is_job(child_assigned_spec(child)) || spec_is_job(child->spec)) return false;
+    enum secrets_match match =
+        child_match_secrets(state, child, change->rollout->head->create_index);
+    return rollout_is_rollback(change->rollout) ? match == SECRETS_OTHER : match != SECRETS_CURRENT;
+}
+
+bool change_repeats_job(const struct state *state, const struct change *change,
+                        const struct child_record *child)
+{
+    return change->repeats_job && child->desired == BROOD__DESIRED__DESIRED_RUNNING &&
+           child_ran_without_secrets(state, child, change->rollout->head->create_index);
+}
+
 /* Reapplying a broken release must not succeed. But an unchanged child that once worked does not
  * fail a rollout. */
 static bool needs_watching(const struct derivation *derivation, const struct child_record *child)
@@ -61,9 +79,8 @@ static bool needs_watching(const struct derivation *derivation, const struct chi
 static bool restarts_for_secrets(const struct derivation *derivation,
                                  const struct child_record *child)
 {
-    const struct change *change = derivation->change;
-    if (!change->rotates || child->prefetch != NULL || child_is_in_doubt(child)) return false;
-    return change_restarts_child(derivation->state, change, child);
+    if (child->prefetch != NULL || child_is_in_doubt(child)) return false;
+    return change_restarts_child(derivation->state, derivation->change, child);
 }
 
 /* Sets `action`, `disrupts` and `trusted` for a child that should exist. False: it needs no step.
@@ -81,8 +98,9 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
         return !change_starts_no_run(change);
     }
     bool lacks_secrets = restarts_for_secrets(derivation, child);
-    if (change->only_rotates ||
-        (lacks_secrets && spec_equal(child->spec, revision_spec(change->to)))) {
+    bool has_target = spec_equal(child->spec, revision_spec(change->to));
+    bool keeps_other_spec = change->only_secrets && (!has_target || child_is_in_doubt(child));
+    if (keeps_other_spec || (has_target && lacks_secrets)) {
         step->action = STEP_ACTION(RESTART);
         step->disrupts = true;
         return change_restarts_child(derivation->state, change, child);
@@ -109,8 +127,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
             child->node != NULL && !child_lost_spec_is(child, revision_spec(change->to));
         return true;
     }
-    if (!spec_equal(child->spec, revision_spec(change->to)) &&
-        rollout->head->kind != ROLLOUT_KIND(SCALE)) {
+    if (!has_target && rollout->head->kind != ROLLOUT_KIND(SCALE)) {
         step->action = STEP_ACTION(UPDATE);
         step->disrupts =
             lacks_secrets || child->prefetch != NULL || disrupts(derivation, child->spec);
@@ -119,7 +136,7 @@ static bool choose_action(struct derivation *derivation, const struct child_reco
     }
     /* It keeps the turn that it had in a superseded rollout, or in a rollback that is repeated. */
     step->action = STEP_ACTION(NONE);
-    step->disrupts = disrupts(derivation, revision_spec(change->from)) ||
+    step->disrupts = disrupts(derivation, revision_spec(change->from)) || change->tries_secrets ||
                      (rollout_is_rollback(rollout) && !rollout->head->automatic);
     /* One that is only up between two crashes must pass before another one is stopped. */
     if (rollout_is_rollback(rollout) && !rollout->head->automatic)
@@ -394,16 +411,35 @@ static void add_restarts(struct derivation *derivation, const struct step *ended
             append_new(derivation, &step, NULL);
     }
     keep_steps(derivation, ended, count);
-    /* A child that already fails with the new values must stop them from spreading. */
-    EACH_POINTER (const struct child_record, child, children) {
-        struct step step = {.name = child->name, .action = STEP_ACTION(NONE)};
-        if (child_is_unavailable(child) && !child->is_worker) append_new(derivation, &step, NULL);
-    }
 }
 
-void changes_add_restarts(struct state *state, GPtrArray *changes)
+static bool has_late_child(const struct state *state, const struct change *change)
 {
+    if (change->unchanged || change->to == NULL) return false;
+    if (change->to->spec->rare->secrets == NULL && !change->only_secrets) return false;
+    g_autoptr(GPtrArray) children = workload_children(state, change->name);
+    EACH_POINTER (const struct child_record, child, children) {
+        if (!change_restarts_child(state, change, child)) continue;
+        /* A restart that had no effect, such as that of an excused worker, must not loop. */
+        const struct step *step = state_step_in(state, LAYER_RELEASE, child->name);
+        bool was_tried = step != NULL && step->action == STEP_ACTION(RESTART) &&
+                         step->since_index == state->index &&
+                         (step->state == STEP(DONE) || step->excused);
+        if (!was_tried) return true;
+    }
+    return false;
+}
+
+bool rollout_add_late_steps(struct state *state, struct rollout *rollout)
+{
+    g_autoptr(GPtrArray) changes = g_ptr_array_new();
+    EACH_IN (struct change, change, rollout->changes, rollout->change_count)
+        if (has_late_child(state, change)) g_ptr_array_add(changes, change);
+    if (changes->len == 0) return false;
     derive_again(state, (struct change **)changes->pdata, changes->len, add_restarts);
+    rollout->progress_index = state->index;
+    rollout_defer_if_large(rollout);
+    return true;
 }
 
 /* --------------------------------------------------------- following a node */

@@ -54,6 +54,7 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
         (to)->supervisor = (from)->supervisor;                                                     \
         (to)->changes_supervisor = (from)->changes_supervisor;                                     \
         (to)->size_bytes = (from)->size_bytes;                                                     \
+        (to)->repeats = (from)->repeats;                                                           \
         (to)->automatic = (from)->automatic;                                                       \
     } while (false)
 
@@ -85,7 +86,7 @@ const char *application_restore(struct state *state, const Brood__SnapshotApplic
             application_newest(state_application(state, release->application));
         if (release->number <= (newest != NULL ? newest->number : 0) || release->number > INT32_MAX)
             return "a release has an invalid number";
-        if ((unsigned)release->kind > RELEASE_KIND(PUT) ||
+        if ((unsigned)release->kind > RELEASE_KIND(SECRETS) ||
             (unsigned)release->status > RELEASE_STATUS(ABORTED))
             return "a release has an unknown kind or status";
         if (release->rollout > state->index) return "a release has a rollout in the future";

@@ -26,10 +26,9 @@
     COPY(to, from, adopts);                                                                        \
     COPY(to, from, was_stopped);                                                                   \
     COPY(to, from, has_no_fallback);                                                               \
-    COPY_OPTIONAL(to, from, rotates);                                                              \
     COPY_OPTIONAL(to, from, tries_secrets);                                                        \
     COPY_OPTIONAL(to, from, repeats_job);                                                          \
-    COPY_OPTIONAL(to, from, only_rotates)
+    COPY_OPTIONAL(to, from, only_secrets)
 
 /* struct canary_state and SnapshotRollout.Change */
 #define CANARY_FIELDS(COPY, to, from)                                                              \

@@ -315,6 +315,17 @@ const struct release *application_newest(const struct application *application)
     return application->releases[application->n_releases - 1];
 }
 
+uint32_t release_origin(const struct release *release)
+{
+    return release->origin != 0 && !release->partial ? release->origin : release->number;
+}
+
+bool release_has_only_set_secrets(const struct release *release)
+{
+    return release->kind == RELEASE_KIND(SECRETS) && release->repeats &&
+           release->status == RELEASE_STATUS(SUCCEEDED);
+}
+
 static bool has_workloads(const struct application *application, uint64_t number)
 {
     EACH_REPEATED (const struct release_entry, entry, application, entries) {
@@ -354,6 +365,8 @@ const struct release *application_rollback_target(const struct application *appl
             return application_release(application, current->returns_to);
         return application_last_good(application, current->origin);
     }
+    if (current->repeats && current->status == RELEASE_STATUS(SUCCEEDED))
+        return application_last_good(application, current->origin);
     const struct release *good = application_last_good(application, current->number);
     if (current->kind != RELEASE_KIND(REMOVE)) return good;
     const struct release *previous = find_release(application, current->number, false);
@@ -663,7 +676,8 @@ static bool is_pinned(const struct application *application, const struct releas
     if (release->status == RELEASE_STATUS(RUNNING)) return true;
     const struct release *good = application_last_good(application, RELEASE_NOW);
     /* This is the rollback target once the releases after `good` have been rolled back. */
-    if (good != NULL && release == application_last_good(application, good->number)) return true;
+    if (good != NULL && release == application_last_good(application, release_origin(good)))
+        return true;
     return release == good || release == application_newest(application) ||
            release == application_rollback_target(application);
 }
@@ -680,11 +694,13 @@ void application_trim(struct state *state, struct application *application)
     uint64_t limit_bytes = application_is_single(application) ? LIMIT_WORKLOAD_HISTORY_BYTES
                                                               : LIMIT_SUPERVISOR_HISTORY_BYTES;
     uint64_t bytes = 0;
-    size_t count = 0;
+    /* Releases that change no spec, such as those of secrets, do not displace the others. */
+    size_t changing = 0, repeating = 0;
     bool precedes_removal = false;
     for (guint i = application->n_releases; i > 0; i--) {
         const struct release *release = application->releases[i - 1];
-        count += 1;
+        size_t *count = release->repeats ? &repeating : &changing;
+        *count += 1;
         bytes += release->size_bytes;
         /* A removal can be undone for the whole retention time, however many releases follow. */
         bool is_removal = is_undoable_removal(state, release);
@@ -693,7 +709,7 @@ void application_trim(struct state *state, struct application *application)
             precedes_removal = is_removal || release->status != RELEASE_STATUS(SUCCEEDED);
             continue;
         }
-        if (count <= LIMIT_KEPT_RELEASES && bytes <= limit_bytes) continue;
+        if (*count <= LIMIT_KEPT_RELEASES && bytes <= limit_bytes) continue;
         if (!is_pinned(application, release)) expire_release(state, application, i - 1);
     }
 }

@@ -4,8 +4,8 @@
  * An application consists of the workloads that name it, and then has a supervisor with their
  * restart strategy; or it is a *lone workload*, which names none. A release has an
  * *entry* for each workload that it lists. The *content* of a release consists of its own entries
- * and, for every other workload, the last earlier entry. The history is only appended
- * to: a rollback is a new release whose entries have earlier revisions.
+ * and, for every other workload, the last earlier entry. Only the labels of
+ * a release can be changed later: a rollback is a new release whose entries have earlier revisions.
  *
  * A child that a PUT has created has no entry until a release changes it, and its application may
  * have no record. Functions that read a `const struct application *` therefore accept NULL. */
@@ -30,7 +30,7 @@ struct release {
     uint64_t created_at, create_index, rollout;
     uint32_t number, rolled_back_by, returns_to, origin, size_bytes;
     uint8_t kind, status; /* RELEASE_KIND, RELEASE_STATUS */
-    bool worked : 1, partial : 1, changes_supervisor : 1, automatic : 1;
+    bool worked : 1, partial : 1, changes_supervisor : 1, automatic : 1, repeats : 1;
 };
 
 /* What one release says about one workload. It outlives the record of that release for as long as
@@ -88,12 +88,17 @@ struct record_walk walk_applications(const struct state *state, const char *afte
 const struct release *application_release(const struct application *application, uint64_t number);
 /* The current release. It may be unfinished, or may have failed. */
 const struct release *application_newest(const struct application *application);
+/* The number of the release that introduced the content which this one restores or repeats;
+ * otherwise its own. */
+uint32_t release_origin(const struct release *release);
+/* Whether the release has changed only values of secrets, and has committed them. */
+bool release_has_only_set_secrets(const struct release *release);
 /* The newest release below the number `below` that has worked, has not been rolled back, and has
  * at least one workload. */
 const struct release *application_last_good(const struct application *application, uint64_t below);
 /* The default target of a rollback of the current release: the last good release before it, or
- * before the one that it has restored. The target of a removal need not have worked. A partial or
- * unfinished rollback keeps its own target. */
+ * before the one that it has restored or repeated. The target of a removal need not have worked. A
+ * partial or unfinished rollback keeps its own target. */
 const struct release *application_rollback_target(const struct application *application);
 /* The releases (struct release *) that a rollout carries out, by application. The caller
  * unrefs the array, which borrows them. */

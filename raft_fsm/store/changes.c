@@ -61,10 +61,6 @@ static bool may_unblock(const struct child_record *old, const struct child_recor
 {
     if (old == NULL) return false;
     if (next == NULL || old->rare->ended_at_ms != next->rare->ended_at_ms) return true;
-    /* See child_has_old_secrets. */
-    if (child_assigned_spec(old)->rare->secrets != NULL &&
-        (old->state != next->state || old->incarnation != next->incarnation))
-        return true;
     bool may_leave_group = !spec_equal(old->spec, next->spec) || old->rare->n_joined > 0;
     bool may_be_stranded =
         old->no_node_fits != next->no_node_fits || next->state == BROOD__CHILD_STATE__UNKNOWN;

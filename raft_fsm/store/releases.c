@@ -1,6 +1,7 @@
 #include "raft_fsm/store/releases.h"
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
+#include "lib/base/shared_string.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
@@ -25,6 +26,7 @@ struct part {
     const Brood__RollbackTarget *target; /* of a rollback; or NULL */
     bool is_supervisor, changes_supervisor;
     bool is_release; /* even if it leaves the supervisor as it is */
+    bool repeats;    /* it alters no spec, count or policy */
 };
 
 static void part_free(void *data)
@@ -40,6 +42,7 @@ static struct part *part_named(GTree *parts, const char *application, bool is_su
     if (part == NULL) {
         part = g_new0(struct part, 1);
         part->application = application;
+        part->repeats = true;
         part->entries = g_array_new(FALSE, FALSE, sizeof(struct release_entry));
         g_tree_insert(parts, (char *)application, part);
     }
@@ -48,16 +51,19 @@ static struct part *part_named(GTree *parts, const char *application, bool is_su
 }
 
 /* Adds the entry to the application of `spec`. */
-static void parts_add(GTree *parts, const struct release_entry *entry, const struct spec *spec)
+static void parts_add(GTree *parts, const struct release_entry *entry, const struct spec *spec,
+                      bool repeats)
 {
     struct part *part = part_named(parts, application_name(entry->name, spec),
                                    application_is_named(spec->application));
     g_array_append_vals(part->entries, entry, 1);
     if (entry->changed) part->is_release = true;
+    if (!repeats) part->repeats = false;
 }
 
 /* The same for the workload's application; a workload that moves concerns two. */
-static void parts_add_workload(const struct state *state, GTree *parts, struct release_entry entry)
+static void parts_add_workload(const struct state *state, GTree *parts, struct release_entry entry,
+                               bool repeats)
 {
     const struct workload *workload = state_workload(state, entry.name);
     const struct spec *stored = workload != NULL ? workload->wanted->spec : NULL;
@@ -65,9 +71,9 @@ static void parts_add_workload(const struct state *state, GTree *parts, struct r
     if (spec == NULL) return;
     entry.moved = stored != NULL && strcmp(application_name(entry.name, stored),
                                            application_name(entry.name, spec)) != 0;
-    parts_add(parts, &entry, spec);
+    parts_add(parts, &entry, spec, repeats);
     struct release_entry departure = {.name = entry.name, .changed = true, .moved = true};
-    if (entry.moved) parts_add(parts, &departure, stored);
+    if (entry.moved) parts_add(parts, &departure, stored, false);
 }
 
 /* A new supervisor must not inherit the history of a removed workload that had its name. */
@@ -93,8 +99,10 @@ static struct application *add_release(struct state *state, const struct part *p
     model.application = part->application;
     model.number = next_number(state, part->application);
     model.changes_supervisor = part->changes_supervisor;
-    if (keeps_commit && application != NULL)
-        model.git_sha = application_newest(application)->git_sha;
+    const struct release *previous = application_newest(application);
+    if (keeps_commit && previous != NULL) model.git_sha = previous->git_sha;
+    model.repeats = previous != NULL && part->repeats && !part->changes_supervisor;
+    if (model.repeats) model.origin = release_origin(previous);
     const struct release *target =
         part->target != NULL ? application_release(application, part->target->release) : NULL;
     if (target != NULL) {
@@ -102,7 +110,7 @@ static struct application *add_release(struct state *state, const struct part *p
         model.message = part->target->message;
         model.partial = part->target->n_kept > 0;
         model.returns_to = target->number;
-        model.origin = target->origin != 0 && !target->partial ? target->origin : target->number;
+        model.origin = release_origin(target);
     }
     /* If the command goes on to store other settings, releases_record_supervisor replaces these. */
     Brood__SupervisorSpec plain = BROOD__SUPERVISOR_SPEC__INIT;
@@ -201,11 +209,59 @@ static void record_entry(struct state *state, struct application *application,
     application_put_entry(state, application, &entry);
 }
 
+/* Whether the part lists every workload that the release has given a spec. If not, the release
+ * comes from other manifests, which may be those of another team. */
+static bool lists_release(const struct application *application, const struct part *part,
+                          const struct release *release)
+{
+    g_autoptr(GHashTable) listed = g_hash_table_new(g_str_hash, g_str_equal);
+    EACH_ELEMENT (const struct release_entry, entry, part->entries)
+        g_hash_table_add(listed, entry->name);
+    g_autoptr(GPtrArray) entries = release_entries(application, release->number);
+    EACH_POINTER (const struct release_entry, entry, entries)
+        if (entry->changed && entry->revision != NULL &&
+            !g_hash_table_contains(listed, entry->name))
+            return false;
+    return true;
+}
+
+static void set_label(struct state *state, const char **label, const char *text)
+{
+    const char *previous = *label;
+    *label = string_cache_get(state->strings, text);
+    shared_string_unref(previous);
+}
+
+/* Gives the labels of an apply that changes nothing to the workloads that it lists, and to the
+ * current release. */
+static void relabel(struct state *state, const struct part *part, const struct release *model)
+{
+    if (model->git_sha == NULL && model->message == NULL) return;
+    struct application *application = application_edit(state, part->application);
+    if (application == NULL) return;
+    EACH_ELEMENT (const struct release_entry, listed, part->entries) {
+        uint64_t number = workload_release(state, listed->name, entry_spec(listed), false).number;
+        struct release_entry *entry =
+            (struct release_entry *)application_entry(application, listed->name, number);
+        if (entry != NULL && model->git_sha != NULL)
+            set_label(state, &entry->git_sha, model->git_sha);
+    }
+    struct release *current = application->releases[application->n_releases - 1];
+    if (current->status != RELEASE_STATUS(SUCCEEDED) || !lists_release(application, part, current))
+        return;
+    if (model->message != NULL || g_strcmp0(current->git_sha, model->git_sha) != 0)
+        set_label(state, &current->message, model->message);
+    if (model->git_sha != NULL) set_label(state, &current->git_sha, model->git_sha);
+}
+
 static void record_parts(struct state *state, GTree *parts, const struct release *model,
                          bool keeps_commit)
 {
     EACH_TREE_VALUE (const struct part, part, parts) {
-        if (!part->is_release && !part->changes_supervisor) continue;
+        if (!part->is_release && !part->changes_supervisor) {
+            if (model->kind == RELEASE_KIND(APPLY)) relabel(state, part, model);
+            continue;
+        }
         if (part->is_supervisor) drop_namesake(state, part->application);
         record_creations(state, part);
         application_evaluate_current(state, part->application);
@@ -217,23 +273,30 @@ static void record_parts(struct state *state, GTree *parts, const struct release
     }
 }
 
-/* Whether the change alters its workload, or resumes a release that did not succeed. */
-static bool alters_workload(const struct state *state, const struct change *change)
+/* Whether the change gives its workload a spec, count or policy that it, or its history, lacks. */
+static bool alters_revision(const struct state *state, const struct change *change)
 {
+    if (change->only_secrets) return false;
     const struct workload *workload = state_workload(state, change->name);
     const struct revision *to = change->to;
     if (to == NULL || workload == NULL || !spec_equal(workload->wanted->spec, to->spec))
         return true;
-    if (change->rollout->head->kind == ROLLOUT_KIND(SECRETS)) return false;
-    if (change->tries_secrets) return true;
     if (workload->wanted->count != to->count || !revision_has_policy_of(workload->wanted, to))
         return true;
-    const struct application *application =
-        state_application(state, application_name(change->name, to->spec));
-    const struct release_entry *last = application_entry(application, change->name, RELEASE_NOW);
-    if (last == NULL || !spec_equal(entry_spec(last), to->spec)) return true;
+    const struct release_entry *last =
+        application_entry(state_application_of(state, change->name), change->name, RELEASE_NOW);
+    return !spec_equal(entry_spec(last), to->spec);
+}
+
+/* The same, or it brings new secrets, or resumes a release that did not succeed. */
+static bool alters_workload(const struct state *state, const struct change *change)
+{
+    if (change->tries_secrets || alters_revision(state, change)) return true;
     if (change->unchanged) return false;
     if (rollout_is_rollback(change->rollout)) return true;
+    const struct application *application = state_application_of(state, change->name);
+    const struct release_entry *last = application_entry(application, change->name, RELEASE_NOW);
+    if (last == NULL) return false;
     const struct release *release = application_release(application, last->release);
     return release != NULL && release->status != RELEASE_STATUS(SUCCEEDED);
 }
@@ -269,7 +332,7 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
     case ROLLOUT_KIND(APPLY): model.kind = RELEASE_KIND(APPLY); break;
     case ROLLOUT_KIND(ROLLBACK): model.kind = RELEASE_KIND(ROLLBACK); break;
     case ROLLOUT_KIND(REMOVE): model.kind = RELEASE_KIND(REMOVE); break;
-    case ROLLOUT_KIND(SECRETS): model.kind = RELEASE_KIND(PUT); break;
+    case ROLLOUT_KIND(SECRETS): model.kind = RELEASE_KIND(SECRETS); break;
     default: return;
     }
     model.git_sha = head->git_sha;
@@ -282,15 +345,14 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
 
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
     EACH_IN (const struct change, change, draft->changes, draft->change_count) {
-        if (change->only_rotates) continue;
         struct release_entry entry = {.name = change->name,
                                       .revision = change->to,
                                       .changed = alters_workload(state, change),
                                       .job = change->repeats_job ? JOB_RESULT(NOT_RUN)
                                                                  : JOB_RESULT(NO_JOB),
                                       .was_stopped = change->to == NULL && change->was_stopped};
-        parts_add_workload(state, parts, entry);
-        if (entry.changed || !change_has_new_commit(state, change)) continue;
+        parts_add_workload(state, parts, entry, !alters_revision(state, change));
+        if (!rollout_is_rollback(draft) || !change_has_new_commit(state, change)) continue;
         part_named(parts, application_name(entry.name, change->to->spec), false)->is_release = true;
     }
     EACH_POINTER (const Brood__SupervisorSpec, settings, draft->supervisors_before) {
@@ -298,7 +360,7 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
             part_named(parts, settings->name, true)->changes_supervisor = true;
     }
     if (targets != NULL) parts_add_targets(state, parts, targets);
-    bool keeps_commit = model.kind == RELEASE_KIND(REMOVE) || model.kind == RELEASE_KIND(PUT);
+    bool keeps_commit = model.kind == RELEASE_KIND(REMOVE) || model.kind == RELEASE_KIND(SECRETS);
     record_parts(state, parts, &model, keeps_commit);
 }
 
@@ -330,9 +392,8 @@ void releases_record_put(struct state *state, const char *name, struct revision 
     struct release model = model_of_put(!workload->deployed, state->stamp_ms, state->index);
     model.caller = state->caller != NULL ? state->caller->name : NULL;
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
-    parts_add_workload(
-        state, parts,
-        (struct release_entry){.name = (char *)name, .revision = revision, .changed = true});
+    struct release_entry entry = {.name = (char *)name, .revision = revision, .changed = true};
+    parts_add_workload(state, parts, entry, spec_equal(workload->wanted->spec, spec));
     record_parts(state, parts, &model, false);
     /* No rollout will expire, and take the history that the child leaves behind with it. */
     if (!application_is_named(workload->wanted->spec->application) &&

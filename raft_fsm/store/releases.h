@@ -9,14 +9,15 @@
 
 /* Adds a release to each application that a draft changes, and gives its number to the revisions
  * that have none. Call before any workload is changed. `targets` has the Brood__RollbackTarget * of
- * a rollback, and is otherwise NULL. Cost: O(changes). */
+ * a rollback, and is otherwise NULL. An application that an apply leaves as it is only gets its
+ * commit and message. Cost: O(changes). */
 void releases_begin(struct state *state, const struct rollout *draft, const GPtrArray *targets);
-/* Whether the change names another commit than its spec has, which alone makes a release. */
+/* Whether the change names another commit than its spec has. */
 bool change_has_new_commit(const struct state *state, const struct change *change);
 /* Call once that rollout is stored: deletes what exceeds the limits of its applications. */
 void releases_trim(struct state *state, uint64_t rollout);
-/* Adds a release for a PUT, before it gives a workload a different spec, and numbers the revision
- * likewise. Creating a workload, or running another job under a name, is not recorded. */
+/* Adds a release for a PUT, before it gives a workload a different spec or secret, and numbers the
+ * revision likewise. Creating a workload, or running another job under a name, is not recorded. */
 void releases_record_put(struct state *state, const char *name, struct revision *revision);
 /* Call after a rollout has ended. */
 void releases_record_end(struct state *state, const struct rollout *rollout);

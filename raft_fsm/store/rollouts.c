@@ -185,7 +185,7 @@ bool change_is_irreversible(const struct change *change)
 bool change_follows_order(const struct change *change)
 {
     return change->rollout->head->kind == ROLLOUT_KIND(APPLY) && change->to != NULL &&
-           !change->only_rotates;
+           !change->only_secrets;
 }
 
 bool change_starts_first(const struct change *change)
@@ -353,9 +353,6 @@ static int64_t longest_deadline_ms(const struct rollout *rollout, uint32_t class
 int64_t rollout_deadline_ms(const struct rollout *rollout)
 {
     int64_t begun_ms = longest_deadline_ms(rollout, STEPS_IN_PROGRESS);
-    /* A rotation that waits for another rollout has no step that could miss a deadline. */
-    if (begun_ms == 0 && rollout->blocked_by != 0 && rollout->by_state[STEP(WAITING)] == 0)
-        return INT32_MAX;
     return begun_ms > 0 ? begun_ms : longest_deadline_ms(rollout, STEPS_WAITING);
 }
 
@@ -686,7 +683,7 @@ void rollout_enter(struct state *state, struct rollout *rollout, Brood__Rollout_
     }
     add_to_indexes(state, rollout);
     rollout_edit(state, rollout);
-    rollouts_touch_blocked(state); /* a rotation may be waiting for it to pause or end */
+    rollouts_touch_blocked(state); /* they may be waiting for one of its children */
     rollout_announce(state, rollout, json_enum_name(&brood__rollout__state__descriptor, (int)next));
 }
 

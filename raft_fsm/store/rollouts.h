@@ -20,7 +20,7 @@
 #define STEP(state) BROOD__ROLLOUT_STEP__STATE__##state
 #define STEP_ACTION(action) BROOD__ROLLOUT_STEP__ACTION__##action
 
-/* An *operation* is a scaling, restart, reload or rotation. It changes no child's spec, so it can
+/* An *operation* is a scaling, restart or reload. It changes no child's spec, so it can
  * run beside a release. A new rollout supersedes others in its own layer and in the next. */
 enum layer { LAYER_RELEASE, LAYER_OPERATION, LAYERS };
 
@@ -81,12 +81,11 @@ struct change {
     /* The release lists it, but changes none of its children. It has no steps, and does not hold
      * the name: state_change does not find it. */
     bool unchanged;
-    /* Children with old secrets are restarted before the rollout ends: see
-     * rollout/secret_rotation.h. */
-    bool rotates;
-    bool tries_secrets;   /* its target uses a pending value of the rollout: see secret_store.h */
+    /* The release includes the workload only because it uses a secret. Each child keeps its spec,
+     * even one that an aborted release has left. */
+    bool only_secrets;
+    bool tries_secrets;   /* its target uses a new value of the rollout: see secret_store.h */
     bool repeats_job;     /* it is a job that others await, and has to complete with that value */
-    bool only_rotates;    /* it changes neither spec nor policy, and is not part of a release */
     bool adopts;          /* other children that have its replicas' names become replicas */
     bool was_stopped;     /* so what a rollback creates is stopped too */
     bool has_no_fallback; /* a child has failed with the very spec that this rollback returns to */
@@ -135,19 +134,17 @@ bool change_starts_first(const struct change *change);
 struct spec *step_target(const struct step *step);
 /* Whether `spec` is the step's target, and has yet to prove that it works. */
 bool step_is_testing(const struct step *step, const struct spec *spec);
-/* Whether it is a rotation: it only restarts children that have old secrets. */
-static inline bool rollout_only_rotates(const struct rollout *rollout)
+/* Whether it is a release other than a rollback or a removal. */
+static inline bool rollout_deploys(const struct rollout *rollout)
 {
-    return rollout->head->kind == ROLLOUT_KIND(SECRETS) &&
-           (rollout->change_count == 0 || rollout->changes[0].only_rotates);
+    Brood__Rollout__Kind kind = rollout->head->kind;
+    return kind == ROLLOUT_KIND(APPLY) || kind == ROLLOUT_KIND(SECRETS);
 }
-/* Whether it is a restart, a reload or a rotation. These change no spec, so there is nothing to
- * roll back. */
+/* Whether it is a restart or a reload. These change no spec, so there is nothing to roll back. */
 static inline bool rollout_keeps_specs(const struct rollout *rollout)
 {
     Brood__Rollout__Kind kind = rollout->head->kind;
-    return kind == ROLLOUT_KIND(RESTART) || kind == ROLLOUT_KIND(RELOAD) ||
-           rollout_only_rotates(rollout);
+    return kind == ROLLOUT_KIND(RESTART) || kind == ROLLOUT_KIND(RELOAD);
 }
 static inline enum layer rollout_layer(const struct rollout *rollout)
 {

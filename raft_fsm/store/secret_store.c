@@ -157,6 +157,17 @@ uint64_t secrets_pending(const struct state *state, uint64_t rollout)
     return digest;
 }
 
+bool secret_set_covers_pending(const struct state *state, GTree *values, uint64_t rollout)
+{
+    g_autoptr(GPtrArray) records = find_records(state, NO_SCOPE, rollout);
+    EACH_POINTER (const Brood__SecretRecord, record, records) {
+        if (values == NULL) return false;
+        if (secret_set_find(values, secret_record_scope(record), record->name) == NULL)
+            return false;
+    }
+    return true;
+}
+
 static void index_children(struct state *state, struct secret_scope scope)
 {
     g_autoptr(GPtrArray) children = scope.workload[0] != '\0'
@@ -195,7 +206,8 @@ void secrets_follow_rollback(struct state *state, const char *workload, const st
             continue;
         /* An application's first value is never pending, even if its release fails. */
         const struct rollout *origin = state_rollout(state, newer->index);
-        if (origin != NULL && origin->head->release && origin->head->state != ROLLOUT(SUCCEEDED))
+        if (origin != NULL && origin->head->kind == ROLLOUT_KIND(APPLY) && origin->head->release &&
+            origin->head->state != ROLLOUT(SUCCEEDED))
             continue;
         g_autoptr(GTree) users = state_secret_users(state, to, *name);
         if (to.workload[0] == '\0' && g_tree_nnodes(users) > 0) continue;
@@ -361,7 +373,7 @@ uint64_t child_secrets_rollout(const struct state *state, const struct child_rec
     if (change == NULL) return 0;
     const Brood__Rollout *head = change->rollout->head;
     /* A restart keeps the child's spec, even if that is left from an aborted release. */
-    if (!change->only_rotates && (step == NULL || step->action != STEP_ACTION(RESTART))) {
+    if (!change->only_secrets && (step == NULL || step->action != STEP_ACTION(RESTART))) {
         if (!spec_equal(spec, revision_spec(change->to))) return 0;
         if (!spec_equal(spec, revision_spec(change->from))) return head->create_index;
     }

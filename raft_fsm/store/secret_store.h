@@ -2,8 +2,9 @@
  * hold only their names. Pure; the state's lock guards it. Results are borrowed until the state
  * changes.
  *
- * A value with which an apply replaces another is *pending*: it is stored beside the committed one,
- * under the number of its rollout. Below, the rollout 0 stands for the committed values alone. */
+ * A value with which a release replaces another is *pending*: it is stored beside the committed
+ * one, under the number of its rollout. Below, the rollout 0 stands for the committed values alone.
+ */
 #ifndef BROOD_RAFT_FSM_STORE_SECRET_STORE_H
 #define BROOD_RAFT_FSM_STORE_SECRET_STORE_H
 
@@ -32,6 +33,8 @@ const Brood__SecretRecord *state_secret_for(const struct state *state, struct se
                                             const char *name, uint64_t rollout);
 /* A digest of the rollout's pending values, which is 0 if it has none. */
 uint64_t secrets_pending(const struct state *state, uint64_t rollout);
+/* Whether the set `values`, which may be NULL, has each secret that is pending for the rollout. */
+bool secret_set_covers_pending(const struct state *state, GTree *values, uint64_t rollout);
 /* The application's Brood__SecretRecord *, by name. The caller unrefs the array. */
 GPtrArray *state_secrets(const struct state *state, struct secret_scope scope);
 

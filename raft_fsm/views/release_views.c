@@ -87,7 +87,8 @@ Brood__ReleaseLabel *label_of_child(const struct state *state, const struct chil
 
 static const char *status_of(const struct release *release)
 {
-    if (release->rolled_back_by != 0 && release->status == RELEASE_STATUS(SUCCEEDED))
+    if (release->rolled_back_by != 0 && release->status == RELEASE_STATUS(SUCCEEDED) &&
+        !release_has_only_set_secrets(release))
         return "rolled_back";
     if (release->status == RELEASE_STATUS(RUNNING)) return "in_progress";
     return json_enum_name(&brood__release_record__status__descriptor, (int)release->status);

@@ -500,7 +500,7 @@ static void check_policy(const struct state *state, const struct change *change,
                          const Brood__Command *command)
 {
     const Brood__Rollout *head = change->rollout->head;
-    if (change->only_rotates || head->automatic) return; /* the request need not mention it */
+    if (change->only_secrets || head->automatic) return; /* the request need not mention it */
     uint32_t limit;
     if (command->kind_case == BROOD__COMMAND__KIND_APPLY_MANIFEST) {
         const Brood__UpdatePolicy *update =
@@ -686,27 +686,13 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
     }
 }
 
-/* Whether a newer rollout is still giving the workload a value that was set after this one began.
- */
-static bool is_rotated_again(const struct state *state, const Brood__Rollout *head,
-                             const char *name)
-{
-    EACH_ACTIVE_ROLLOUT (rollout, state) {
-        const struct change *change = rollout_find_change(rollout, name);
-        if (rollout->head->create_index > head->create_index && change != NULL && change->rotates)
-            return true;
-    }
-    return false;
-}
-
-static void check_rotated(const struct state *state, const Brood__Rollout *head, const char *name)
+static void check_secrets(const struct state *state, const Brood__Rollout *head, const char *name)
 {
     g_autoptr(GPtrArray) replicas = replicas_of(state, name);
     EACH_POINTER (const struct child_record, replica, replicas) {
         const struct spec *spec = child_assigned_spec(replica);
         if (replica->node == NULL || replica->want_down || !spec_uses_secret(spec, "TOKEN"))
             continue;
-        if (replica->epoch > head->create_index && is_rotated_again(state, head, name)) continue;
         const Brood__SecretRecord *token =
             state_secret(state, secret_scope_of(spec->application, name), "TOKEN");
         /* A rollback only takes back the values that were not committed. */
@@ -755,8 +741,9 @@ static void check_end(const struct state *state, const struct rollout *rollout)
     unsigned requested = GPOINTER_TO_UINT(g_hash_table_lookup(checks.targets, &head->create_index));
     for (size_t i = 0; i < rollout->change_count; i++) {
         const struct change *change = &rollout->changes[i];
-        if (change->rotates) check_rotated(state, head, change->name);
-        if (change->unchanged || change->only_rotates) continue;
+        if (change->unchanged) continue;
+        if (rollout_layer(rollout) == LAYER_RELEASE) check_secrets(state, head, change->name);
+        if (change->only_secrets) continue;
         const struct rollout *undone =
             head->automatic ? state_rollout(state, rollout->undoes) : NULL;
         const struct change *failed =

@@ -198,7 +198,10 @@ static Brood__Command *service_command(const char *name, Brood__WorkloadRequest_
     request->kind = kind;
     request->pace = pace;
     if (kind == SERVICE_REQUEST(SCALE)) MESSAGE_SET(request, count, (uint32_t)number);
-    if (kind == SERVICE_REQUEST(SECRETS)) request->spec = secret_spec(name, number);
+    if (kind == SERVICE_REQUEST(SECRETS)) {
+        request->spec = secret_spec(name, number);
+        MESSAGE_SET(request, force, number % 3 == 0);
+    }
     set_key(command, "%s %s %" G_GUINT64_FORMAT "%s",
             json_enum_name(&brood__workload_request__kind__descriptor, kind), name, number,
             pace != NULL ? " with a pace" : "");
@@ -432,23 +435,10 @@ void rollouts_begin(moment until, moment deadly_lease)
 
 /* ---- after the last fault */
 
-/* A rotation of secrets does not overrule the operator, but never waits for a paused release. */
-static bool waits_for_paused_rollout(const struct state *state, const struct rollout *rollout)
-{
-    EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
-        if (step_is_open(step)) return false;
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
-        const struct change *holder =
-            change->rotates ? state_change_in(state, rollout_layer(rollout), change->name) : NULL;
-        if (holder != NULL && holder->rollout->head->state == ROLLOUT(PAUSED)) return true;
-    }
-    return false;
-}
-
-static bool find_running(const struct state *state, const struct rollout *rollout, void *why)
+static bool find_running(const struct state *state G_GNUC_UNUSED, const struct rollout *rollout,
+                         void *why)
 {
     if (rollout->head->state != ROLLOUT(RUNNING)) return true;
-    if (waits_for_paused_rollout(state, rollout)) return true;
     *(char **)why = g_strdup_printf("%s is still running", rollout->head->id);
     return false;
 }

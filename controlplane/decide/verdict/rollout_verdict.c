@@ -1,5 +1,6 @@
 /* rollout_verdict.c — the verdict on a rollout. */
 #include "controlplane/decide/verdict/evaluation.h"
+#include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/access.h"
@@ -26,6 +27,16 @@ static bool is_untried(const struct state *state, const struct change *change)
            spec_change_disrupts(revision_spec(change->from), revision_spec(change->to));
 }
 
+/* The same for a new value of a secret. */
+static bool has_untried_secret(const struct state *state, const struct change *change)
+{
+    if (!change->tries_secrets || change->canary_state.has_passed) return false;
+    if (revision_count(change->to) == COUNT_ON_DEMAND || spec_is_job(change->to->spec))
+        return false;
+    const struct workload *workload = state_workload(state, change->name);
+    return workload != NULL && workload->stopped;
+}
+
 /* Whether it is a per-node service whose spec has never had a node. */
 static bool has_no_node(const struct state *state, const struct change *change)
 {
@@ -39,7 +50,8 @@ static bool has_no_node(const struct state *state, const struct change *change)
 static const char *first_untried(const struct state *state, const struct rollout *rollout)
 {
     EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
-        if (change->canary_state.lacks_proof) return change->name;
+        if (change->canary_state.lacks_proof || has_untried_secret(state, change))
+            return change->name;
     if (rollout->head->kind != ROLLOUT_KIND(APPLY)) return NULL;
     bool is_empty = rollout->change_count > 0;
     for (size_t i = 0; i < rollout->change_count; i++) {
@@ -187,6 +199,16 @@ static void review_entries(struct evaluation *evaluation, const struct rollout *
                         jobs);
 }
 
+/* Whoever replaces a value that has leaked must learn that it is still in use. */
+static void warn_of_kept_secrets(struct evaluation *evaluation, const struct rollout *rollback)
+{
+    const struct rollout *undone = state_rollout(evaluation->state, rollback->undoes);
+    if (undone == NULL || !rollback->head->automatic) return;
+    if (undone->head->kind != ROLLOUT_KIND(SECRETS) || !undone->changes[0].tries_secrets) return;
+    g_autofree char *advice = advice_text(ADVICE_FORCE_SECRET, NULL, NULL);
+    evaluation_warn(evaluation, "%s", advice);
+}
+
 void evaluate_rollout(struct evaluation *evaluation)
 {
     const struct state *state = evaluation->state;
@@ -217,6 +239,7 @@ void evaluate_rollout(struct evaluation *evaluation)
         outcome != OUTCOME(PENDING))
         evaluation_note(evaluation, "the state of %s was lost", state_lost);
     if (outcome == OUTCOME(NOT_TRIED)) evaluation_warn(evaluation, "%s", detail);
+    if (outcome != OUTCOME(PENDING)) warn_of_kept_secrets(evaluation, last);
     if (is_visible && head->killed != NULL && only_warns_of_kill(head) && !is_repeated)
         evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
     if (is_visible && head->stop_failure != NULL && !is_repeated)

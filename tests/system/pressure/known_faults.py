@@ -15,8 +15,6 @@ from tests.system.pressure.operations import (
     BrowseVersions,
     Launch,
     Release,
-    Rollback,
-    SetSecret,
 )
 from tests.system.pressure.properties import Property
 from tests.system.pressure.setting import MIB, ROOM, SITE, Setting
@@ -162,18 +160,6 @@ def computation_is_ended_as_idle(setting, load):
 def rolled_back_release_leaves_users_damaged(setting, release):
     """A key that was ready counts as having served, so its files are not put back."""
     return setting.kind == SITE and release.defect == "damage"
-
-
-@known_fault({RETENTION}, "rollback exits with 4", Setting(SITE), Rollback(25))
-def commits_without_changes_erase_the_way_back(setting, rollback):
-    """Each is a release, and displaces an earlier one."""
-    return rollback.commits > 0
-
-
-@known_fault({TRUTH}, "gets 503", Setting(SITE), SetSecret(is_mistyped=True, are_asleep=True))
-def wrong_secret_breaks_all_sleeping_keys(setting, change):
-    """A new value is not tried on a sleeping key."""
-    return change.is_mistyped and change.are_asleep
 
 
 @known_fault({TRUTH}, "gets 503", Setting(SITE), Launch("crash"))

@@ -41,6 +41,8 @@ EXAMPLES = {
         Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
         Load("map"),
     ),
+    "rollback_after_many_commits": (Setting(SITE), operations.Rollback(25)),
+    "mistyped_secret_at_night": (Setting(SITE), operations.SetSecret(True, are_asleep=True)),
     "commands_for_sites": (Setting(SITE), *Command.all(SITE)),
     "commands_for_rooms": (Setting(ROOM), *Command.all(ROOM)),
 }

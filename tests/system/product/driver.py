@@ -278,11 +278,23 @@ class Driver:
         return reply._replace(preview=preview)
 
     def rollback(self, name, to=None, only=None):
-        """`to` is a commit, whose release is looked up in the history."""
+        """`to` is a commit, whose release is looked up in the history. A later commit that has
+        left the application as it was may have relabelled that release."""
+
+        def content(commit):
+            workloads = self.commits.get(commit, {}).items()
+            return {
+                key: each._replace(readme=None)
+                for key, each in workloads
+                if each.application == name
+            }
+
         arguments, body = [name], {}
         if to:
             releases = self.get(f"applications/{name}/releases")["items"]
-            body["to"] = min(each["number"] for each in releases if each["git_sha"] == to)
+            named = [each for each in releases if each["git_sha"] == to]
+            equal = [each for each in releases if content(each["git_sha"]) == content(to)]
+            body["to"] = min(each["number"] for each in named) if named else equal[0]["number"]
             arguments.append(f"--to={body['to']}")
         if only:
             body["only"] = [only]
@@ -380,11 +392,6 @@ class Driver:
         arguments, body = ["secret", "set", application, "SECRET"], {"secrets": {"SECRET": value}}
         path = f"applications/{application}/secrets?wait"
         return self.send(arguments, "PATCH", path, body, stdin=value)
-
-    def mistype_secret(self, application, wrong, correct):
-        reply = self.set_secret(application, wrong)
-        assert reply.code == (409 if self.style.http else 6), reply.text
-        return self.set_secret(application, correct)
 
     def set_secret_of_workload(self, name, value):
         arguments, body = ["secret", "set", name, "SECRET"], {"secrets": {"SECRET": value}}

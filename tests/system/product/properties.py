@@ -332,8 +332,9 @@ def new_releases(seen):
 
 
 def history_is_only_appended_to(seen):
-    """Old releases may expire, and a purge deletes a workload from all of them."""
-    fixed = "kind", "git_sha", "message", "by", "returns_to", "automatic", "partial"
+    """Old releases may expire, and a purge deletes a workload from all of them. A commit without
+    changes relabels the newest one."""
+    fixed = "kind", "by", "returns_to", "automatic", "partial"
     unpurged = {*seen.after.workloads, *seen.after.services}
 
     def content(release):
@@ -351,6 +352,8 @@ def history_is_only_appended_to(seen):
         for number in before.keys() & after.keys():
             old, new = before[number], after[number]
             assert content(new) == content(old), f"{name}@{number}"
+            if number < max(before):
+                assert (new["git_sha"], new["message"]) == (old["git_sha"], old["message"]), new
             if old["status"] not in ("in_progress", new["status"]):
                 assert (old["status"], new["status"]) == ("succeeded", "rolled_back"), (old, new)
 

@@ -504,7 +504,7 @@ static void apply_commit(int commit)
                       commit));
 }
 
-START_TEST(a_new_commit_is_a_release_that_restarts_nothing)
+START_TEST(a_commit_without_changes_relabels_the_current_release)
 {
     apply_commit(1);
     apply_commit(2); /* while the first is in progress */
@@ -513,14 +513,45 @@ START_TEST(a_new_commit_is_a_release_that_restarts_nothing)
     uint64_t epoch = state_child(state, "page-0")->epoch;
     apply_commit(3);
     apply_commit(3);
-    expect_label("page-0", 3, "c3");
-    DO(rollback_request("site", 2));
-    expect_label("page-0", 4, "c2");
-    apply_commit(3);
-    expect_label("page-0", 5, "c3");
-    ck_assert_uint_eq(application_newest(state_application(state, "site"))->number, 5);
+    expect_label("page-0", 2, "c3");
+    const struct release *newest = application_newest(state_application(state, "site"));
+    ck_assert_uint_eq(newest->number, 2);
+    ck_assert_str_eq(newest->git_sha, "c3");
     ck_assert_uint_eq(state_child(state, "page-0")->epoch, epoch);
-    ck_assert(release_has_spec_of(state, 4, state_child(state, "page-0")));
+}
+END_TEST
+
+static void apply_page(const char *name, int program, const char *labels)
+{
+    deploy(apply_manifest("{'application':'site',%s,'update':{},'children':["
+                          "{'name':'%s','count':1,'command':['%d']}]}",
+                          labels, name, program));
+}
+
+START_TEST(a_rollback_after_many_commits_returns_to_the_previous_program)
+{
+    apply_page("page", 1, "'git_sha':'first'");
+    for (int i = 0; i <= 2 * LIMIT_KEPT_RELEASES; i++) {
+        g_autofree char *labels = g_strdup_printf("'git_sha':'c%d','message':'m%d'", i, i);
+        apply_page("page", 2, labels);
+    }
+    apply_page("page", 2, "'message':'last'");
+    const struct release *newest = application_newest(state_application(state, "site"));
+    ck_assert_str_eq(newest->git_sha, "c40");
+    ck_assert_str_eq(newest->message, "last");
+    deploy(rollback_request("site", 0));
+    expect_label("page-0", 3, "first");
+}
+END_TEST
+
+START_TEST(a_commit_does_not_relabel_the_release_of_other_workloads)
+{
+    apply_page("page", 1, "'git_sha':'ours'");
+    apply_page("blog", 1, "'git_sha':'theirs'");
+    apply_page("page", 1, "'git_sha':'later'");
+    expect_label("page-0", 1, "later");
+    expect_label("blog-0", 2, "theirs");
+    ck_assert_str_eq(application_newest(state_application(state, "site"))->git_sha, "theirs");
 }
 END_TEST
 
@@ -530,7 +561,9 @@ Suite *suite_applications(void)
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_set_timeout(tests, 60);
-    tcase_add_test(tests, a_new_commit_is_a_release_that_restarts_nothing);
+    tcase_add_test(tests, a_commit_without_changes_relabels_the_current_release);
+    tcase_add_test(tests, a_rollback_after_many_commits_returns_to_the_previous_program);
+    tcase_add_test(tests, a_commit_does_not_relabel_the_release_of_other_workloads);
     tcase_add_test(tests, each_child_reports_the_commit_that_it_runs);
     tcase_add_test(tests, a_repeated_apply_a_restart_and_scaling_are_not_releases);
     tcase_add_test(tests, a_repeated_apply_does_not_join_a_release_that_is_no_longer_current);

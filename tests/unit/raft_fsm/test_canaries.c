@@ -111,8 +111,6 @@ static const struct {
     {"'scale','count':2", "web-0=2a web-1=1a", "web-0=2a web-1=2a", "web-0=1a web-1=1a"},
     {"'restart'", "web-0=2a web-1=1a web-2=1a", "web-0=2a web-1=2a web-2=2a",
      "web-0=1a web-1=1a web-2=1a"},
-    {"'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}", "web-0=2b web-1=1b web-2=1b",
-     "web-0=2b web-1=2b web-2=2b", "web-0=1b web-1=1b web-2=1b"},
 };
 #define OPERATIONS ((int)G_N_ELEMENTS(operations))
 
@@ -190,21 +188,6 @@ START_TEST(a_canary_returns_with_its_name)
     deploy(WEB("'scale','count':0"));
     deploy(WEB("'scale','count':2"));
     expect_children("web-0=2a web-1=1a");
-}
-END_TEST
-
-START_TEST(a_rotation_that_waits_for_a_release_begins_when_that_pauses)
-{
-    deploy(web_with(1, "'count':3,'secrets':{'KEY':'a'}"));
-    DO(web_with(2, "'count':3,'secrets':{'KEY':'a'}"));
-    uint64_t held = current;
-    DO(WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}"));
-    uint64_t rotation = current;
-    DO(rollout_request(held, REQUEST(PAUSE)));
-    bring_up("web-0");
-    current = rotation;
-    settle();
-    expect_children("web-0=2b web-1=1b web-2=1b");
 }
 END_TEST
 
@@ -405,7 +388,6 @@ Suite *suite_canaries(void)
                         2);
     tcase_add_test(tests, a_purge_ends_a_release_and_the_operation_beside_it);
     tcase_add_test(tests, a_canary_returns_with_its_name);
-    tcase_add_test(tests, a_rotation_that_waits_for_a_release_begins_when_that_pauses);
     tcase_add_test(tests, a_node_that_joins_after_an_abort_gets_the_proven_revision);
     tcase_add_loop_test(tests, a_release_pauses_if_nothing_is_left_that_could_pass, 0, 2);
     tcase_add_loop_test(

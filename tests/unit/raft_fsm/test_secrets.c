@@ -1,4 +1,4 @@
-/* The secrets of applications, and their rotation. */
+/* The secrets of applications, and the releases that change them. */
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
@@ -38,12 +38,29 @@ static void set_up_shop(void)
     bring_up("worker");
 }
 
-static Brood__Command *rotation(int way)
+static Brood__Command *new_value(int way)
 {
     if (way == 0) return SET("'b'");
     if (way == 1) return shop(1, "'b'", "");
-    if (way == 2) return WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}");
-    return child_with("worker", "shop", "'b'");
+    return WEB("'secrets','spec':{'name':'web','secrets':{'KEY':'b'}}");
+}
+
+static Brood__Command *forced(Brood__Command *command)
+{
+    MESSAGE_SET(command->put_secrets, force, true);
+    return command;
+}
+
+static void expect_committed(const char *expected)
+{
+    g_autofree char *committed =
+        secret_text(state_secret(state, secret_scope_of("shop", ""), "KEY")->value);
+    ck_assert_str_eq(committed, expected);
+}
+
+static uint64_t release_of_child(const char *name)
+{
+    return child_release_label(state, state_child(state, name)).number;
 }
 
 static void expect_state(Brood__Rollout__State expected)
@@ -56,7 +73,7 @@ START_TEST(a_new_value_restarts_exactly_its_users)
     DO(child_with("other", "default", "'a'"));
     bring_up("other");
     uint64_t epoch = state_child(state, "other")->epoch;
-    DO(rotation(_i));
+    DO(new_value(_i));
     current = state_index(state);
     ck_assert(!child_is_up(state_child(state, "web-0")));
     ck_assert(child_is_up(state_child(state, "web-1")));
@@ -64,39 +81,54 @@ START_TEST(a_new_value_restarts_exactly_its_users)
     expect_state(ROLLOUT(SUCCEEDED));
     expect_children("other=xa web-0=1b web-1=1b worker=xb");
     ck_assert_uint_eq(state_child(state, "other")->epoch, epoch);
-    ck_assert_uint_eq(application_newest(state_application(state, "shop"))->number,
-                      _i == 1 ? 2 : 1);
-    DO(rotation(_i));
+    uint64_t number = application_newest(state_application(state, "shop"))->number;
+    ck_assert_uint_gt(number, 1);
+    ck_assert_uint_eq(release_of_child("web-1"), number);
+    ck_assert_uint_eq(release_of_child("worker"), number);
+    DO(new_value(_i));
     ck_assert(child_is_up(state_child(state, "web-0")));
 }
 END_TEST
 
-START_TEST(a_wrong_value_stops_at_the_first_replica_until_it_is_corrected)
+START_TEST(a_wrong_value_is_rolled_back_at_the_first_replica)
 {
-    DO(rotation(2 * _i));
+    uint64_t epoch = state_child(state, "web-1")->epoch;
+    DO(new_value(_i));
+    uint64_t release = current;
     bring_up("web-0");
     crash("web-0");
-    expect_state(ROLLOUT(FAILED));
-    expect_children("web-0=1b web-1=1(old) worker=x(old)");
-    deploy(SET("'c'"));
-    expect_children("web-0=1c web-1=1c worker=xc");
+    settle();
+    ck_assert_int_eq(state_rollout(state, release)->head->state, ROLLOUT(ROLLED_BACK));
+    expect_children("web-0=1a web-1=1a worker=xa");
+    ck_assert_uint_eq(state_child(state, "web-1")->epoch, epoch);
 }
 END_TEST
 
-START_TEST(the_same_request_finishes_an_aborted_rotation)
+START_TEST(the_same_request_finishes_an_aborted_change)
 {
-    DO(rotation(_i));
-    if (_i != 1) REFUSED(rollout_request(current, REQUEST(ROLLBACK)), CONFLICT);
+    DO(new_value(_i));
     DO(rollout_request(current, REQUEST(ABORT)));
-    deploy(rotation(_i));
+    deploy(new_value(_i));
     expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_put_changes_only_a_value_that_no_other_workload_runs_with)
+{
+    REFUSED(child_with("worker", "shop", "'b'"), CONFLICT);
+    DO(child_with("solo", "default", "'a'"));
+    bring_up("solo");
+    DO(child_with("solo", "default", "'b'"));
+    bring_up("solo");
+    expect_children("solo=xb web-0=1a web-1=1a worker=xa");
+    ck_assert_uint_eq(release_of_child("solo"), 2);
 }
 END_TEST
 
 /* The words of a script:
  *     2b, 2-    apply the program 2 with the value "b", or with none. A third letter is a policy:
  *               c for a canary, p to pause, g to go on after a failure, s for start_first
- *     =b        set the value                        .     everything passes
+ *     =b, =bf   set the value, or force it           .     everything passes
  *     +N, !N    web-N passes, or crashes             !w    the worker crashes
  *     ~N        web-N is placed again                abort, back, promote, resume */
 static const struct {
@@ -130,10 +162,29 @@ static const struct {
     {"2bc . 3- .", "web-0=3a web-1=3a worker=xa", "a", false},
     {"1bc . 1a .", "web-0=1a web-1=1a worker=xa", "a", false},
     {"2bc . 3c !0 .", "web-0=1a web-1=1a worker=xa", "a", true},
-    {"2b =c . .", "web-0=2c web-1=2c worker=xc", "c", false},
-    {"2b =a . .", "web-0=2a web-1=2a worker=xa", "a", false},
-    /* A rollback does not spread a value that has failed in a rotation. */
-    {"=b !0 2- !0 .", "web-0=1b web-1=1(old) worker=x(old)", "b", true},
+    /* The value is set without a manifest. */
+    {"=b", "web-0=1b web-1=1a worker=xa", "a", true},
+    {"=b +0 +1 !w .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"=b +0 back .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"=b +0 abort back .", "web-0=1a web-1=1a worker=xa", "a", false},
+    {"=b =c .", "web-0=1c web-1=1c worker=xc", "c", false},
+    {"=b =a .", "web-0=1a web-1=1a worker=xa", "a", true},
+    {"=b !0 =c .", "web-0=1c web-1=1c worker=xc", "c", false},
+    {"=b 2- .", "web-0=2a web-1=2a worker=xa", "a", false},
+    {"1-c . =b .", "web-0=1b web-1=1a worker=xa", "a", true},
+    {"1-c . =b . promote .", "web-0=1b web-1=1b worker=xb", "b", false},
+    {"2- . =b . back .", "web-0=1b web-1=1b worker=xb", "b", false},
+    {"2- . =b !0 . =c . =d . back .", "web-0=1d web-1=1d worker=xd", "d", false},
+    /* It does not spread the spec of an aborted release, and neither does its rollback. */
+    {"2-c . abort =bf .", "web-0=2b web-1=1b worker=xb", "b", false},
+    {"2- abort =b .", "web-0=2b web-1=1b worker=xb", "b", false},
+    {"2- abort =b +0 !1 .", "web-0=2a web-1=1a worker=xa", "a", false},
+    /* A forced value stays, and reaches every child. */
+    {"=bf", "web-0=1b web-1=1(old) worker=x(old)", "b", true},
+    {"=bf !0 !1 !w", "web-0=1b web-1=1b worker=xb", "b", false},
+    {"=b =bf !0 .", "web-0=1b web-1=1b worker=xb", "b", false},
+    {"1-c . =bf .", "web-0=1b web-1=1b worker=xb", "b", false},
+    {"=bf abort =b .", "web-0=1b web-1=1b worker=xb", "b", false},
 };
 
 static Brood__Command *release_of_word(const char *word)
@@ -163,8 +214,9 @@ static void perform(const char *word)
 {
     g_autofree char *child =
         word[1] == 'w' ? g_strdup("worker") : g_strconcat("web-", word + 1, NULL);
-    g_autofree char *entry = g_strdup_printf("'KEY':'%s'", word + 1);
+    g_autofree char *entry = g_strdup_printf("'KEY':'%.1s'", word + 1);
     if (g_ascii_isdigit(word[0])) DO(release_of_word(word));
+    else if (word[0] == '=' && word[2] == 'f') DO(forced(put_secrets("shop", entry)));
     else if (word[0] == '=') DO(put_secrets("shop", entry));
     else if (word[0] == '.') settle_all();
     else if (word[0] == '+') pass(child);
@@ -184,15 +236,13 @@ START_TEST(only_the_success_of_a_release_commits_its_value)
     for (char **word = words; *word != NULL; word++)
         perform(*word);
     expect_children(releases[_i].children);
-    g_autofree char *committed =
-        secret_text(state_secret(state, secret_scope_of("shop", ""), "KEY")->value);
-    ck_assert_str_eq(committed, releases[_i].committed);
+    expect_committed(releases[_i].committed);
     const struct child_record *other = state_child(state, "web-1");
     if (releases[_i].keeps_web_1) ck_assert(other->epoch == epoch && child_is_up(other));
     EACH_ROLLOUT (rollout, state, UINT64_MAX) {
         ck_assert(rollout_is_active(rollout) ||
                   secrets_pending(state, rollout->head->create_index) == 0);
-        if (rollout_is_rollback(rollout))
+        if (rollout_is_rollback(rollout) && rollout->successor == 0)
             ck_assert_int_eq(rollout->head->state, ROLLOUT(SUCCEEDED));
     }
 }
@@ -223,11 +273,6 @@ START_TEST(a_repeated_apply_joins_the_release_that_has_its_value)
     ck_assert_uint_eq(secrets_pending(state, state_index(state)), 0);
 }
 END_TEST
-
-static uint64_t release_of_child(const char *name)
-{
-    return child_release_label(state, state_child(state, name)).number;
-}
 
 /* The second time, another release has superseded the first. */
 START_TEST(a_child_keeps_its_release_until_a_new_value_reaches_it)
@@ -360,11 +405,11 @@ static void let_reachable_children_pass(void)
         pass("web-0"), pass("web-1"), pass("worker");
 }
 
-START_TEST(no_rotation_succeeds_while_a_held_child_may_have_the_old_value)
+START_TEST(no_change_succeeds_while_a_held_child_may_have_the_old_value)
 {
     hold_database();
     for (int i = 0; i < 3; i++) {
-        DO(i < 2 ? SET("'b'") : SET("'c'"));
+        DO(i < 2 ? forced(SET("'b'")) : SET("'c'"));
         let_reachable_children_pass();
         ck_assert_msg(state_rollout(state, current)->head->state != ROLLOUT(SUCCEEDED), "%d", i);
         ck_assert(child_has_old_secrets(state, state_child(state, "db")));
@@ -379,9 +424,7 @@ START_TEST(a_release_that_cannot_reach_a_held_child_discards_its_value)
     let_reachable_children_pass();
     expect_state(ROLLOUT(FAILED));
     ck_assert_ptr_nonnull(strstr(state_rollout(state, current)->head->reason, "are discarded"));
-    g_autofree char *committed =
-        secret_text(state_secret(state, secret_scope_of("shop", ""), "KEY")->value);
-    ck_assert_str_eq(committed, "a");
+    expect_committed("a");
 }
 END_TEST
 
@@ -411,7 +454,7 @@ START_TEST(the_rollback_of_a_renamed_application_keeps_only_a_value_that_was_acc
 }
 END_TEST
 
-START_TEST(a_rotation_beside_a_canary_lasts_however_that_ends)
+START_TEST(a_value_is_refused_until_the_release_of_one_of_its_users_has_ended)
 {
     static const Brood__RolloutRequest__Kind ends[] = {REQUEST(PROMOTE), REQUEST(ROLLBACK),
                                                        REQUEST(ABORT)};
@@ -421,11 +464,67 @@ START_TEST(a_rotation_beside_a_canary_lasts_however_that_ends)
     DO(shop(2, NAMED, "'canary':1"));
     settle();
     uint64_t canary = current;
-    deploy(SET("'b'"));
-    expect_children("web-0=2b web-1=1b worker=xb");
+    REFUSED(SET("'b'"), CONFLICT);
+    REFUSED(forced(SET("'b'")), CONFLICT);
+    REFUSED(apply_manifest("{'application':'shop','children':[{'name':'worker','command':['x'],"
+                           "'secrets':{'KEY':'b'}}]}"),
+            CONFLICT);
+    DO(SET("'a'"));
     DO(rollout_request(canary, ends[_i]));
     settle();
+    deploy(forced(SET("'b'")));
     expect_children(expected[_i]);
+}
+END_TEST
+
+START_TEST(a_value_does_not_discard_the_pending_value_of_another_secret)
+{
+    deploy(WEB("'secrets','spec':{'name':'web','secrets':{'OTHER':'a'}}"));
+    DO(put_secrets("shop", "'OTHER':'b'"));
+    REFUSED(SET("'b'"), CONFLICT);
+    deploy(put_secrets("shop", "'KEY':'b','OTHER':'b'"));
+    expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_replica_that_starts_before_the_value_is_committed_gets_it_too)
+{
+    DO(CHILD("web-1", STOP));
+    DO(new_value(_i));
+    uint64_t release = current;
+    DO(CHILD("web-1", START));
+    bring_up("web-1");
+    current = release;
+    settle();
+    expect_state(ROLLOUT(SUCCEEDED));
+    expect_children("web-0=1b web-1=1b worker=xb");
+}
+END_TEST
+
+START_TEST(a_value_that_has_been_replaced_is_not_rolled_back)
+{
+    DO(_i == 0 ? SET("'b'") : forced(SET("'b'")));
+    if (_i == 0) settle();
+    REFUSED(rollout_request(current, REQUEST(ROLLBACK)), CONFLICT);
+    REFUSED(rollback_request("web", 0), CONFLICT);
+}
+END_TEST
+
+START_TEST(changes_of_secrets_do_not_displace_earlier_programs)
+{
+    deploy(shop(2, NAMED, ""));
+    deploy(shop(3, NAMED, ""));
+    for (int i = 0; i < 3 * LIMIT_KEPT_RELEASES; i++) {
+        g_autofree char *value = g_strdup_printf("'%d'", i);
+        g_autofree char *entry = g_strdup_printf("'KEY':%s", value);
+        deploy(_i == 0 ? put_secrets("shop", entry) : shop(3, value, ""));
+    }
+    deploy(SET("'b'"));
+    ck_assert_uint_le(state_application(state, "shop")->n_releases, LIMIT_KEPT_RELEASES + 4);
+    deploy(rollback_request("shop", 0));
+    expect_children("web-0=2b web-1=2b worker=xb");
+    deploy(rollback_request("shop", 0));
+    expect_children("web-0=1b web-1=1b worker=xb");
 }
 END_TEST
 
@@ -446,37 +545,6 @@ START_TEST(a_repeated_change_joins_the_rollout_whose_last_process_is_trying_it)
 }
 END_TEST
 
-START_TEST(a_repeated_value_does_not_wait_for_a_promotion)
-{
-    DO(shop(2, "'b'", "'canary':1"));
-    settle();
-    deploy(SET("'c'"));
-    expect_children("web-0=2c web-1=1c worker=xc");
-    struct apply_result result = apply(state, SET("'c'"));
-    ck_assert_int_eq(result.fault.code, FAULT_NONE);
-    ck_assert_uint_eq(result.rollout, 0);
-    apply_result_clear(&result);
-}
-END_TEST
-
-START_TEST(a_replica_that_is_down_does_not_wait_for_the_release)
-{
-    DO(shop(2, NAMED, "'on_failure':'pause'"));
-    bring_up("web-0");
-    crash("web-0");
-    DO(SET("'b'"));
-    expect_children("web-0=2b web-1=1(old) worker=xb");
-}
-END_TEST
-
-START_TEST(a_rollout_that_supersedes_a_rotation_finishes_it)
-{
-    DO(SET("'b'"));
-    deploy(_i == 0 ? shop(2, NAMED, "") : WEB("'restart'"));
-    expect_children(_i == 0 ? "web-0=2b web-1=2b worker=xb" : "web-0=1b web-1=1b worker=xb");
-}
-END_TEST
-
 START_TEST(a_change_that_needs_no_restart_does_not_hide_a_new_value)
 {
     deploy(web_with(1, "'count':2,'meta':{'note':'new'},'secrets':{'KEY':'b'}"));
@@ -484,16 +552,16 @@ START_TEST(a_change_that_needs_no_restart_does_not_hide_a_new_value)
 }
 END_TEST
 
-START_TEST(a_rotation_waits_until_an_assigned_job_has_started)
+START_TEST(a_value_that_only_jobs_use_is_stored_at_once)
 {
     Brood__Command *put = child_with("job", "default", "'a'");
     MESSAGE_SET(put->put_child->spec, restart, BROOD__RESTART_POLICY__TEMPORARY);
     DO(put);
-    DO(assign(state, "job", "n1"));
+    bring_up("job"), complete("job");
     DO(put_secrets("job", "'KEY':'b'"));
-    EXPECT("running:");
-    bring_up("job");
-    EXPECT("succeeded:");
+    ck_assert_ptr_null(state_rollout(state, state_index(state)));
+    expect_children("job=xb web-0=1a web-1=1a worker=xa");
+    ck_assert_uint_eq(runs_of("job"), 1);
 }
 END_TEST
 
@@ -622,7 +690,7 @@ static bool proceed(void)
     return commands->len > 0;
 }
 
-START_TEST(a_rotation_reaches_every_child_whatever_else_is_in_progress)
+START_TEST(an_accepted_value_reaches_every_child_whatever_came_before)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
     for (int i = 0; i < 20; i++) {
@@ -631,10 +699,14 @@ START_TEST(a_rotation_reaches_every_child_whatever_else_is_in_progress)
         if (g_rand_int_range(random, 0, 10) == 0 && child_is_up(state_child(state, "web-0")))
             crash("web-0");
     }
-    DO(SET("'last'"));
     uint64_t index = state_index(state);
+    for (int round = 0; apply_code(state, SET("'last'")) != FAULT_NONE; round++) {
+        ck_assert_msg(round < 40, "%s", picture());
+        proceed();
+    }
     for (int round = 0; proceed(); round++)
         ck_assert_msg(round < 40, "%s", picture());
+    expect_committed("last");
     EACH_CHILD (child, walk_children(state, NULL))
         ck_assert_msg(child->epoch > index, "%s: %s", child->name, picture());
 }
@@ -674,10 +746,10 @@ Suite *suite_secrets(void)
     TCase *tests = tcase_create("secrets");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up_shop, tear_down);
-    tcase_add_loop_test(tests, a_new_value_restarts_exactly_its_users, 0, 4);
-    tcase_add_loop_test(tests, a_wrong_value_stops_at_the_first_replica_until_it_is_corrected, 0,
-                        2);
-    tcase_add_loop_test(tests, the_same_request_finishes_an_aborted_rotation, 0, 3);
+    tcase_add_loop_test(tests, a_new_value_restarts_exactly_its_users, 0, 3);
+    tcase_add_loop_test(tests, a_wrong_value_is_rolled_back_at_the_first_replica, 0, 3);
+    tcase_add_loop_test(tests, the_same_request_finishes_an_aborted_change, 0, 3);
+    tcase_add_test(tests, a_put_changes_only_a_value_that_no_other_workload_runs_with);
     tcase_add_loop_test(tests, only_the_success_of_a_release_commits_its_value, 0,
                         G_N_ELEMENTS(releases));
     tcase_add_test(tests, a_new_value_reaches_a_replica_with_a_spec_from_an_aborted_release);
@@ -685,12 +757,15 @@ Suite *suite_secrets(void)
     tcase_add_loop_test(tests, a_child_keeps_its_release_until_a_new_value_reaches_it, 0, 2);
     tcase_add_loop_test(
         tests, the_rollback_of_a_renamed_application_keeps_only_a_value_that_was_accepted, 0, 2);
-    tcase_add_loop_test(tests, a_rotation_beside_a_canary_lasts_however_that_ends, 0, 3);
+    tcase_add_loop_test(tests, a_value_is_refused_until_the_release_of_one_of_its_users_has_ended,
+                        0, 3);
+    tcase_add_test(tests, a_value_does_not_discard_the_pending_value_of_another_secret);
+    tcase_add_loop_test(tests, a_replica_that_starts_before_the_value_is_committed_gets_it_too, 0,
+                        3);
+    tcase_add_loop_test(tests, a_value_that_has_been_replaced_is_not_rolled_back, 0, 2);
+    tcase_add_loop_test(tests, changes_of_secrets_do_not_displace_earlier_programs, 0, 2);
     tcase_add_loop_test(tests, a_repeated_change_joins_the_rollout_whose_last_process_is_trying_it,
                         0, 3);
-    tcase_add_test(tests, a_repeated_value_does_not_wait_for_a_promotion);
-    tcase_add_test(tests, a_replica_that_is_down_does_not_wait_for_the_release);
-    tcase_add_loop_test(tests, a_rollout_that_supersedes_a_rotation_finishes_it, 0, 2);
     tcase_add_test(tests, a_change_that_needs_no_restart_does_not_hide_a_new_value);
     tcase_add_loop_test(
         tests,
@@ -699,9 +774,9 @@ Suite *suite_secrets(void)
     tcase_add_test(tests, a_run_that_began_with_another_value_does_not_count);
     tcase_add_test(tests, a_run_that_began_before_the_release_reached_the_job_does_not_count);
     tcase_add_test(tests, a_job_does_not_run_again_for_a_value_that_its_dependents_do_not_use);
-    tcase_add_test(tests, no_rotation_succeeds_while_a_held_child_may_have_the_old_value);
+    tcase_add_test(tests, no_change_succeeds_while_a_held_child_may_have_the_old_value);
     tcase_add_test(tests, a_release_that_cannot_reach_a_held_child_discards_its_value);
-    tcase_add_test(tests, a_rotation_waits_until_an_assigned_job_has_started);
+    tcase_add_test(tests, a_value_that_only_jobs_use_is_stored_at_once);
     tcase_add_test(tests, invalid_requests_change_no_value);
     tcase_add_test(tests, a_name_leaves_the_process_and_a_rollback_needs_its_value);
     tcase_add_test(tests, a_workload_takes_its_value_along_unless_the_supervisor_has_one);
@@ -711,7 +786,7 @@ Suite *suite_secrets(void)
     tcase_add_test(tests, a_plan_does_not_confirm_a_guess_of_an_unused_value);
     tcase_add_test(tests, a_failing_workload_does_not_regain_a_secret_through_its_fallback);
     const char *seeds = g_getenv("ROLLOUT_SEEDS");
-    tcase_add_loop_test(tests, a_rotation_reaches_every_child_whatever_else_is_in_progress, 0,
+    tcase_add_loop_test(tests, an_accepted_value_reaches_every_child_whatever_came_before, 0,
                         seeds != NULL ? atoi(seeds) : seed_count(8));
     suite_add_tcase(suite, tests);
     return suite;

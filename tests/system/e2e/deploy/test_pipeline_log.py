@@ -106,7 +106,7 @@ def test_the_log_has_a_line_for_each_process_and_all_output_of_the_jobs(cluster)
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_running_job_is_streamed_and_a_new_commit_is_a_release_without_restarts(cluster):
+def test_a_running_job_is_streamed_and_a_new_commit_relabels_the_release(cluster):
     def pids():
         return [child["pid"] for child in cluster.children("service=web")]
 
@@ -119,20 +119,13 @@ def test_a_running_job_is_streamed_and_a_new_commit_is_a_release_without_restart
         assert job_output(watcher.stdout.read()) == ["half and half"]
     before = pids()
 
-    assert release(cluster, DONE, "bbb", build="aaa", migrate=script).stdout.endswith(
-        "shop@2: succeeded\n"
-    )
-    assert release(cluster, DONE, "bbb", build="aaa", migrate=script).stdout.endswith(
-        "shop@2: succeeded earlier, and is unchanged\n"
-    )
-    assert (pids(), shown(cluster, "web-0")) == (before, (2, "bbb"))
+    for ending in "succeeded\n", "succeeded earlier, and is unchanged\n":
+        assert release(cluster, DONE, "bbb", build="aaa", migrate=script).stdout.endswith(ending)
+    assert (pids(), shown(cluster, "web-0")) == (before, (1, "bbb"))
     check(cluster, DONE, "restart", "web-0")
-    assert told(cluster, "web-0") == (2, "bbb")
+    assert told(cluster, "web-0") == (1, "bbb")
     check(cluster, DONE, "start", "migrate")
-    assert cluster.child("migrate")["run"]["release"] == 2
-
-    check(cluster, DONE, "rollback", "shop", "--to", "1")
-    assert (pids()[1], shown(cluster, "web-1")) == (before[1], (3, "aaa"))
+    assert cluster.child("migrate")["run"]["release"] == 1
 
 
 @pytest.mark.timeout(120)

@@ -114,7 +114,7 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
     check(cluster, DONE, "secret", "rm", "web", "PASSWORD")
     check(cluster, NOT_FOUND, "secret", "rm", "web", "PASSWORD")
     history = cluster.api("GET", "/v1/applications/shop/releases")["items"]
-    assert [release["kind"] for release in history] == ["put", "put", "apply", "apply"]
+    assert [release["kind"] for release in history] == ["secrets"] * 2 + ["apply"] * 2
 
     check(cluster, DONE, "stop", "web")
     assert releases(cluster) == [], "after stop"
@@ -126,12 +126,12 @@ def test_commands_on_a_workload_act_on_all_its_instances(cluster, count):
 
 @pytest.mark.cluster(servers=1, agents=1)
 @each_count
-def test_a_wrong_secret_is_corrected_and_a_removal_is_rolled_back(cluster, count):
+def test_a_wrong_secret_and_a_removal_are_rolled_back(cluster, count):
     command = ["/bin/sh", "-c", 'test "$PASSWORD" = sesame && exec sleep 1000']
     entry = web(1, count, command=command, secrets={"PASSWORD": "sesame"})
     apply(cluster, DONE, entry, stable_ms=2500, max_parallel=3)
-    check(cluster, ROLLOUT_FAILED, "secret", "set", "web", "PASSWORD", stdin="mistyped")
-    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
+    check(cluster, ROLLED_BACK, "secret", "set", "web", "PASSWORD", stdin="mistyped")
+    says(cluster, DONE, "unchanged", "secret", "set", "web", "PASSWORD", stdin="sesame")
 
     says(cluster, DONE, "web: removed", "rm", "web")
     assert cluster.children() == [], "after rm"
@@ -273,7 +273,7 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     assert releases(cluster) == [2] * 3, "after the repair"
     check(cluster, DONE, "status")
 
-    # The policy still has a canary, but only an apply pauses for it.
+    # The policy still has a canary, but only a release pauses for it.
     apply(cluster, AWAITS_PROMOTION, web(5), canary=1)
     check(cluster, DONE, "rollouts", "abort", latest(cluster)["id"])
     said = says(cluster, ROLLOUT_FAILED, "mixed releases", "scale", "web", "2")
@@ -281,7 +281,7 @@ def test_canaries_wait_for_promotion_and_a_mixed_service_is_a_problem(cluster):
     finish = re.search(r"to finish the update: brood (.*)", cluster.run("status").stdout)[1]
     check(cluster, DONE, *finish.split())
     assert releases(cluster) == [5] * 2, "after following the advice"
-    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="sesame")
+    check(cluster, AWAITS_PROMOTION, "secret", "set", "web", "PASSWORD", stdin="sesame")
 
 
 @pytest.mark.cluster(servers=1, agents=1)

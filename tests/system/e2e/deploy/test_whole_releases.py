@@ -55,14 +55,14 @@ def test_keys_return_with_their_name_and_plans_count_them(cluster):
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
-def test_a_waiting_canary_freezes_nothing(cluster):
+def test_a_waiting_canary_allows_scaling_and_restarts(cluster):
     def epochs():
         return {child["name"]: child["epoch"] for child in cluster.children()}
 
-    def replaces_all(*commands, **options):
+    def replaces_all(*commands):
         before = epochs()
         for command in commands:
-            check(cluster, DONE, *command.split(), **options)
+            check(cluster, DONE, *command.split())
         assert not before.items() & epochs().items(), commands
         assert running(cluster) == {"web-0": "2", "web-1": "1", "web-2": "1", "worker": "1"}
 
@@ -70,10 +70,9 @@ def test_a_waiting_canary_freezes_nothing(cluster):
     apply(cluster, AWAITS_PROMOTION, *shop(2, secrets={"PASSWORD": "old"}), canary=1)
     check(cluster, DONE, "scale", "web", "3")
     replaces_all("restart web", "restart worker")
-    replaces_all("secret set shop PASSWORD", stdin="new")
-    replaces_all("secret set web PASSWORD", stdin="newer")
-    check(cluster, DONE, "secret", "set", "web", "PASSWORD", stdin="newer")
-    again = cluster.api("PATCH", "/v1/services/web?wait", {"secrets": {"PASSWORD": "newer"}})
+    for name in "shop", "web":
+        says(cluster, CONFLICT, "rollback shop@2", "secret", "set", name, "PASSWORD", stdin="new")
+    again = cluster.api("PATCH", "/v1/services/web?wait", {"secrets": {"PASSWORD": "old"}})
     assert again["outcome"] == "succeeded", again
     check(cluster, DONE, "scale", "web", "3")
     check(cluster, DONE, "restart", "worker", "--stable", "1h", "--no-wait")

@@ -98,6 +98,34 @@ def test_a_release_that_does_not_succeed_leaves_the_earlier_value(cluster):
     assert values() == ["third", "third"]
 
 
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_value_is_tried_on_a_sleeping_key_and_stays_after_a_failure_only_by_force(cluster):
+    def value_on_waking():
+        brood(cluster, "start notes/ann")
+        value = variables_of(cluster, "notes/ann")["KEY"]
+        brood(cluster, "stop notes/ann")
+        return value
+
+    script = 'test "$KEY" != wrong && exec sleep 600'
+    notes = {"name": "notes", "count": "on_demand", "command": ["/bin/sh", "-c", script]}
+    notes |= {"secrets": {"KEY": "first"}, "update": {"stable_ms": 500}}
+    notes["ready"] = {"command": ["/bin/sh", "-c", 'test "$KEY" != wrong']}
+    brood(cluster, "apply -f -", json.dumps(notes))
+    assert value_on_waking() == "first"
+
+    assert "--force" in brood(cluster, "secret set notes KEY", "wrong", code=10)
+    assert value_on_waking() == "first"
+    brood(cluster, "secret set notes KEY", "second")
+    assert value_on_waking() == "second"
+    assert cluster.api("GET", "/v1/services/notes")["release"]["number"] == 4
+
+    assert "remain stored" in brood(cluster, "secret set notes KEY --force", "wrong", code=6)
+    assert "no rollback restores" in brood(cluster, "rollback notes@5", code=4)
+    brood(cluster, "start notes/ann", code=1)
+    brood(cluster, "secret set notes KEY", "third")
+    assert value_on_waking() == "third"
+
+
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=60000)
 def test_a_job_that_has_ended_does_not_keep_a_secret_in_use(cluster):
     brood(cluster, "apply -f -", manifest(web={"KEY": "first"}))

@@ -245,7 +245,10 @@ def canary(model, dice, name, is_promoted):
     yield repeatable(action, "awaits_promotion", may_stop=[name], runs=runs)
     yield from meanwhile(model, dice, Kind.DRAIN)
     yield from meanwhile(model, dice, Kind.SCALE, 0.7 * (name == "web"))
-    yield from perform(model, dice, dice.choice(("restart", "change_a_secret")))
+    yield from perform(model, dice, "restart")
+    if workloads[name].uses_secret:
+        change = brood(f"secret set {workloads[name].application} SECRET", stdin="too early")
+        yield Step(change, "refused")
     yield from meanwhile(model, dice, BYSTANDERS, 0.7)
     del model.trials[name]
     if is_promoted:
@@ -415,8 +418,10 @@ def remove_a_secret(model, dice):
 @operation(Kind.RELEASE)
 def wrong_secret(model, dice):
     yield share_the_secret(model)
-    values = model.rotate("shop", "wrong"), model.rotate("shop")
-    yield Step(call("mistype_secret", "shop", *values), may_stop=["web", "db"], may_fail=["web"])
+    working = model.secrets["shop"]
+    mistake = call("set_secret", "shop", model.rotate("shop", "wrong"))
+    model.secrets["shop"] = working
+    yield Step(mistake, "rolled_back", may_stop=["web", "db"], may_fail=["web"])
     yield from perform(model, dice, "crash_of_a_process")
 
 
@@ -427,7 +432,8 @@ def release_while_stopped(model, dice):
     yield repeatable(call("control", "stop", name))
     yield deploy(model, model.changed(name, version=model.unique("v")), outcome="not_tried")
     application = model.workloads[name].application
-    yield repeatable(call("set_secret", application, model.rotate(application)))
+    change = call("set_secret", application, model.rotate(application))
+    yield Step(change, "not_tried" if model.workloads[name].uses_secret else "succeeded")
     yield from meanwhile(model, dice, BYSTANDERS, 0.4)
     model.stopped.remove(name)
     yield repeatable(call("control", "start", name))
