@@ -1334,7 +1334,7 @@ paths:
     get:
       operationId: getChildFiles
       tags: ["children"]
-      summary: "Download the saved files of a child"
+      summary: "Download the saved files, the stored state and the alarm of a child"
       description: "Requires the right `operate`. Without `version` or `stale`, a running child saves first, so the archive has everything that it wrote before the request. The ETag is the number of the version. After a failure in the middle, the connection is closed without the last chunk."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
@@ -1344,7 +1344,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "A tar archive, compressed with zstd"
+          description: "A tar archive, compressed with zstd. If the child has a channel, or the version has a state or an alarm, the first entry is `.brood-state.json`, with the members `state` and `alarm_at` as far as it has them. A file of the child with that name gets a `~` appended (docs/guides/files.md)"
           content: {"application/zstd": {"schema": {"type": "string", "format": "binary"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
@@ -1352,7 +1352,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The latest changes cannot be saved; `version` selects an earlier state"
+          description: "The files are local, or the latest changes cannot be saved; `version` selects an earlier state"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "410":
           description: "The version is damaged"
@@ -1361,15 +1361,15 @@ paths:
     put:
       operationId: putChildFiles
       tags: ["children"]
-      summary: "Replace the saved files of a child"
-      description: "Makes the archive in the body, or the files of the child `from` the newest version. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
+      summary: "Replace the saved files, the stored state and the alarm of a child"
+      description: "Makes the archive in the body, or the data of the child `from`, the newest version. The entry `.brood-state.json` becomes the stored state and the alarm; an archive without it leaves the child with neither. The receipts and the outbox of the child stay. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
       x-try-query: "from=room/archive&replace"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
         - {"name": "version", "in": "query", "description": "With `from`: the version to copy", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
-        - {"name": "from", "in": "query", "description": "The child whose files are copied, which requires the right `operate`. It may have been removed with its workload. A new key also gets those of its parameters that its own service has. If `name` and `from` are on-demand services, one batch of the keys is copied", "schema": {"type": "string"}}
+        - {"name": "from", "in": "query", "description": "The child whose files, state and alarm are copied, which requires the right `operate`. It may have been removed with its workload. A new key also gets those of its parameters that its own service has. If `name` and `from` are on-demand services, one batch of the keys is copied", "schema": {"type": "string"}}
         - {"name": "cursor", "in": "query", "description": "For the copy of a service: the `next_cursor` of the previous batch", "schema": {"type": "string"}}
-        - {"name": "replace", "in": "query", "description": "Upload or copy even if the child already has files", "schema": {"type": "boolean"}}
+        - {"name": "replace", "in": "query", "description": "Upload or copy even if the child already has files or a stored state", "schema": {"type": "boolean"}}
         - {"name": "abandon_data", "in": "query", "description": "Do not save the child’s latest changes first", "schema": {"type": "boolean"}}
         - {"name": "parameters", "in": "query", "description": "The parameters of a new key, as a JSON object", "schema": {"type": "string", "example": "{}"}}
         - {"$ref": "#/components/parameters/If-Match"}
@@ -1397,14 +1397,14 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The child already has files (`exists`), its files are not saved, its latest changes cannot be saved, or it cannot reach the state in `wait`"
+          description: "The child already has data (`exists`), its files are not saved, it gets a state but has no channel, its latest changes cannot be saved, or it cannot reach the state in `wait`"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "410":
           description: "The version to copy is damaged"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "413":
-          description: "The archive exceeds `saves.max_size`, or has too many entries"
+          description: "The archive exceeds `saves.max_size`, has too many entries, or has a state that is too large"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/restore:

@@ -85,12 +85,13 @@ function content(child) {
   const cells = (version) => [String(version.number),
       timeElement(version.saved_at),
       formatSize(version.size_bytes),
+      version.state_bytes ? formatSize(version.state_bytes) : 'none',
       (origins[version.origin] ?? version.origin) + version.checkpoint_of.map((release) => `, before release ${release}`).join(''),
       element('div', {class: 'page-buttons'},
           may('operate', child) ? downloadButton(child.name, version.number) : null,
           may('deploy', child) ? restoreButton(child.name, version) : null),
   ];
-  const headings = ['Version', 'Saved', 'Size', 'Origin', 'Actions'];
+  const headings = ['Version', 'Saved', 'Files', 'State', 'Origin', 'Actions'];
   return [
     element('h3', {}, 'Files'), facts, newest ? tableElement(headings, versions.map(cells)) : ''
   ];

@@ -26,7 +26,7 @@ static struct {
 
 static const struct cli_option version_options[] = {
     {"version", 0, OPTION_TEXT(&options.version, "NUMBER"),
-     "Use this version instead of the present files"},
+     "Use this version instead of the present data"},
     {0},
 };
 
@@ -41,7 +41,8 @@ static const struct cli_option write_options[] = {
 };
 
 static const struct cli_option target_options[] = {
-    {"replace", 0, OPTION_FLAG(&options.replace), "Proceed even if the child already has files"},
+    {"replace", 0, OPTION_FLAG(&options.replace),
+     "Proceed even if the child already has files or a stored state"},
     {"param", 0, OPTION_TEXTS(&options.parameters, "NAME=VALUE"),
      "Set a parameter of a new key (repeatable)"},
     {0},
@@ -179,12 +180,13 @@ static int run_get(const struct invocation *call)
 
 const struct command files_get_command = {
     .name = "child files get",
-    .summary = "Download the files of a child or key as an archive",
+    .summary = "Download the files and stored state of a child or key",
     .usage = "NAME FILE [OPTION...]",
     .description =
         "Writes the files to FILE as a tar archive, compressed with zstd. A running\n"
         "child saves first, so the archive has its latest writes. FILE is replaced only\n"
-        "once the archive is complete. If FILE is -, it goes to standard output.\n\n"
+        "once the archive is complete. If FILE is -, it goes to standard output.\n"
+        "The stored state and the alarm are the entry .brood-state.json.\n\n"
         "  brood child files get wiki/alice alice.tar.zst\n"
         "  brood child files get wiki/alice - --version 12 | tar -t --zstd",
     .arguments = {2, 2},
@@ -269,8 +271,8 @@ static int replace(struct api *api, const char *name, const struct source *sourc
 }
 
 #define REPLACE_HELP                                                                               \
-    "The files that are replaced remain as an earlier version. A running child saves\n"            \
-    "them first, and is then restarted."
+    "What is replaced remains as an earlier version. A running child saves its files\n"            \
+    "first, and is then restarted."
 
 static int run_put(const struct invocation *call)
 {
@@ -290,12 +292,15 @@ static int run_put(const struct invocation *call)
 
 const struct command files_put_command = {
     .name = "child files put",
-    .summary = "Give a child or key the files of an archive",
+    .summary = "Give a child or key the files and stored state of an archive",
     .usage = "NAME FILE [OPTION...]",
-    .description = "Makes the contents of a tar archive the newest version. It may be compressed\n"
-                   "with gzip, xz or zstd. A key that does not exist is created asleep.\n\n"
-                   "  tar -czf site.tar.gz -C site .\n"
-                   "  brood child files put wiki/bob site.tar.gz\n\n" REPLACE_HELP,
+    .description =
+        "Makes the contents of a tar archive the newest version. It may be compressed\n"
+        "with gzip, xz or zstd. A key that does not exist is created asleep.\n"
+        "The entry .brood-state.json becomes the stored state and the alarm. An archive\n"
+        "without it leaves the child with neither.\n\n"
+        "  tar -czf site.tar.gz -C site .\n"
+        "  brood child files put wiki/bob site.tar.gz\n\n" REPLACE_HELP,
     .arguments = {2, 2},
     .options = {target_options, write_options},
     .run = run_put,
@@ -374,12 +379,12 @@ static int run_copy(const struct invocation *call)
 
 const struct command files_copy_command = {
     .name = "child files cp",
-    .summary = "Copy the files of a child or key to another",
+    .summary = "Copy the files and stored state of a child or key to another",
     .usage = "SOURCE NAME [OPTION...]",
     .description =
-        "Makes the files of SOURCE the newest version of NAME. A key that does not exist\n"
-        "is created asleep. It also gets the parameters of SOURCE that its service has.\n"
-        "The stored state is not copied.\n\n"
+        "Makes the files, the stored state and the alarm of SOURCE the newest version of\n"
+        "NAME. A key that does not exist is created asleep. It also gets the parameters\n"
+        "of SOURCE that its service has.\n\n"
         "  brood child files cp wiki/alice wiki/alice-draft\n\n"
         "With two on-demand services, copies all keys, and wakes none. SOURCE may have\n"
         "been removed, so this is how a service is renamed:\n\n"

@@ -5,6 +5,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/random.h"
+#include "lib/model/state_document.h"
 #include "lib/pack/unpacker.h"
 #include <errno.h>
 #include <sys/socket.h>
@@ -13,13 +14,14 @@
 struct version_archive {
     struct object_store *store;
     atomic_bool cancelled;
-    struct unpacker_options options; /* `helper` closes these descriptors */
-    GThread *helper;                 /* NULL: it has not been started, or has been joined */
-    GError *error;                   /* with which it has ended */
-    uint64_t size_bytes;             /* as it has reported */
+    struct unpacker_options options;  /* `helper` closes these descriptors */
+    GThread *helper;                  /* NULL: it has not been started, or has been joined */
+    GError *error;                    /* with which it has ended */
+    struct archive_contents contents; /* as it has reported */
     int socket; /* its output for a stored version, and its input for an upload */
 
-    struct object_chain *chain; /* of a stored version */
+    struct object_chain *chain; /* of a stored version that has files */
+    char *document;
 
     /* An object's header has the size of its files, which an upload reveals only at its end. Until
      * then it is kept in a temporary file, under a key that exists only here. */
@@ -106,6 +108,19 @@ static bool spool_output(struct version_archive *archive, struct unpacker *unpac
     return count == 0;
 }
 
+static void read_contents(struct archive_contents *contents, const struct unpacker *unpacker,
+                          GError **error)
+{
+    contents->has_files = unpacker_has_entries(unpacker);
+    g_autoptr(GBytes) document = unpacker_read_document(unpacker, error);
+    if (document == NULL || g_bytes_get_size(document) == 0) return;
+    struct fault fault;
+    if (!state_document_parse(g_bytes_get_data(document, NULL), g_bytes_get_size(document),
+                              &contents->state, &contents->alarm_at_ms, &fault))
+        error_set(error, fault.code == FAULT_TOO_LARGE ? ERROR_TOO_LARGE : ERROR_INVALID,
+                  "in '%s': %s", UNPACKER_DOCUMENT_NAME, fault.detail);
+}
+
 static void *run_helper(void *data)
 {
     struct version_archive *archive = data;
@@ -114,7 +129,8 @@ static void *run_helper(void *data)
     close_sockets_of_helper(archive);
     bool is_sound = unpacker != NULL;
     if (is_sound && archive->spool != NULL) is_sound = spool_output(archive, unpacker, error);
-    if (is_sound) unpacker_finish(unpacker, &archive->size_bytes, error);
+    if (is_sound) is_sound = unpacker_finish(unpacker, &archive->contents.size_bytes, error);
+    if (is_sound && archive->spool != NULL) read_contents(&archive->contents, unpacker, error);
     unpacker_free(unpacker);
     return NULL;
 }
@@ -155,19 +171,24 @@ void version_archive_free(struct version_archive *archive)
     object_reader_close(archive->spool_reader);
     object_file_close(archive->spool);
     g_free(archive->spool_key);
+    g_free(archive->document);
+    g_free(archive->contents.state);
     g_free(archive);
 }
 
 /* ------------------------------------------------------------------ a stored version */
 
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          uint64_t content_id, bool as_base, GError **error)
+                          uint64_t content_id, bool as_base, const char *document, GError **error)
 {
     struct unpacker_options *options = &archive->options;
-    archive->chain = object_chain_open(archive->store, child, files_id, content_id, 0, error);
-    if (archive->chain == NULL) return false;
+    if (content_id != 0) {
+        archive->chain = object_chain_open(archive->store, child, files_id, content_id, 0, error);
+        if (archive->chain == NULL) return false;
+        options->link_count = archive->chain->count;
+    }
     options->mode = as_base ? UNPACKER_REBASE : UNPACKER_EXPORT;
-    options->link_count = archive->chain->count;
+    options->document = archive->document = g_strdup(document);
     options->read_link = object_chain_read;
     options->data = archive->chain;
     if (!open_sockets(&archive->socket, &options->output, error)) return false;
@@ -220,14 +241,14 @@ bool version_archive_write(struct version_archive *archive, const void *bytes, s
     return join_helper(archive, error);
 }
 
-bool version_archive_finish(struct version_archive *archive, uint64_t *size_bytes, GError **error)
+const struct archive_contents *version_archive_finish(struct version_archive *archive,
+                                                      GError **error)
 {
     shutdown(archive->socket, SHUT_WR);
-    if (!join_helper(archive, error)) return false;
-    *size_bytes = archive->size_bytes;
+    if (!join_helper(archive, error)) return NULL;
     archive->spool_reader =
         object_reader_open(archive->spool->descriptor, archive->spool_key, &spool_name, error);
-    return archive->spool_reader != NULL;
+    return archive->spool_reader != NULL ? &archive->contents : NULL;
 }
 
 /* ------------------------------------------------------------------ both */

@@ -18,10 +18,11 @@ void version_archive_cancel(struct version_archive *archive);
 /* Accepts NULL. */
 void version_archive_free(struct version_archive *archive);
 
-/* Begins to merge the objects of a version, into a base or else a tar.zst. Has the errors of
+/* Begins to merge the objects of a version, into a base or else a tar.zst. The latter begins with
+ * the `document` of lib/model/state_document.h, unless that is NULL. Has the errors of
  * object_chain_open. */
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          uint64_t content_id, bool as_base, GError **error);
+                          uint64_t content_id, bool as_base, const char *document, GError **error);
 
 /* Begins to make a base of any tar archive, whose files may occupy `max_bytes` in all. With this
  * and the next two functions, ERROR_INVALID and ERROR_TOO_LARGE mean that the archive is refused.
@@ -29,8 +30,16 @@ bool version_archive_load(struct version_archive *archive, const char *child, ui
 bool version_archive_begin(struct version_archive *archive, uint64_t max_bytes, GError **error);
 bool version_archive_write(struct version_archive *archive, const void *bytes, size_t size,
                            GError **error);
-/* Sets `*size_bytes` to what the files occupy. The archive can then be read. */
-bool version_archive_finish(struct version_archive *archive, uint64_t *size_bytes, GError **error);
+/* What an upload has turned out to have. */
+struct archive_contents {
+    bool has_files;
+    uint64_t size_bytes; /* that they occupy */
+    char *state;         /* NULL: none */
+    uint64_t alarm_at_ms;
+};
+/* The archive can then be read. The result is borrowed from it; NULL with an error. */
+const struct archive_contents *version_archive_finish(struct version_archive *archive,
+                                                      GError **error);
 
 /* Like read. Returns 0 only if all that it has returned is complete and correct. */
 ssize_t version_archive_read(struct version_archive *archive, void *out, size_t size_max,

@@ -35,6 +35,7 @@ ROW(REBIND_WITHOUT_CHANGES,
 ROW(ABANDON_BUCKET,
     "if one is a bucket that is gone for good, select the other with --abandon-data")
 ROW(ABANDON_DATA, "to give that up, confirm with --abandon-data ('abandon_data' in the API)")
+ROW(RESTORE_VERSION, "to use that version, run 'brood child files restore {1} {2}'")
 ROW(LIST_DATA, "'brood node data ls {1}' lists them")
 ROW(GIVE_UP_REPLICA, "run 'brood node rm {1} --abandon-data' to give up this replica")
 ROW(UNCORDON, "run 'brood node uncordon {1}' to start it there")

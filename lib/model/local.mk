@@ -18,6 +18,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/chain_merges.c lib/model/chain_merges.h \
 	lib/model/version_list.c lib/model/version_list.h \
 	lib/model/version_rule.c lib/model/version_rule.h \
+	lib/model/state_document.c lib/model/state_document.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/call_receipts.c lib/model/call_receipts.h lib/model/state_patch.c lib/model/state_patch.h \

@@ -2,12 +2,15 @@
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
 #include "lib/pack/entry_stream.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <string.h>
+#include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -18,10 +21,12 @@
 struct unpacker {
     pid_t pid; /* 0 once it has been reaped, and `status` and `report` are set */
     int status;
-    int channel;       /* the socket for UNPACKER_CALLER, or -1 */
-    int errors;        /* its standard error, which ends when it exits */
-    char report[256];  /* the size after a success, and otherwise the reason */
-    int requests;      /* the socket on which it asks for pieces, or -1 */
+    int channel;      /* the socket for UNPACKER_CALLER, or -1 */
+    int errors;       /* its standard error, which ends when it exits */
+    char report[256]; /* see filter.h */
+    int requests;     /* the socket on which it asks for pieces, or -1 */
+    int document;     /* a file in memory, whose offset it shares; or -1 */
+    bool has_entries;
     uint64_t *offsets; /* of the next piece of each link */
     struct unpacker_options options;
 };
@@ -40,7 +45,7 @@ const char *unpacker_mode_name(enum unpacker_mode mode)
 
 /* Unlike fork, posix_spawn does not copy the page tables of a large server. Returns an errno. */
 static int spawn(const struct unpacker_options *options, int requests, int channel, int errors,
-                 pid_t *pid)
+                 int document, pid_t *pid)
 {
     g_autofree char *max_bytes = g_strdup_printf("%" G_GUINT64_FORMAT, options->max_bytes);
     g_autofree char *link_count = g_strdup_printf("%zu", options->link_count);
@@ -50,11 +55,12 @@ static int spawn(const struct unpacker_options *options, int requests, int chann
         [STDIN_FILENO] = options->mode == UNPACKER_IMPORT ? options->input : requests,
         [STDOUT_FILENO] = options->output == UNPACKER_CALLER ? channel : options->output,
         [STDERR_FILENO] = errors,
+        [UNPACKER_DOCUMENT_FILENO] = document,
     };
     posix_spawn_file_actions_t actions;
     int cause = posix_spawn_file_actions_init(&actions);
     if (cause != 0) return cause;
-    for (int i = 0; cause == 0 && i < (int)G_N_ELEMENTS(descriptors); i++)
+    for (int i = 0; cause == 0 && i < (int)G_N_ELEMENTS(descriptors) && descriptors[i] >= 0; i++)
         cause = posix_spawn_file_actions_adddup2(&actions, descriptors[i], i);
     if (cause == 0)
         cause = posix_spawn(pid, options->program, &actions, NULL, (char **)arguments,
@@ -68,6 +74,19 @@ static void close_if_open(int descriptor)
     if (descriptor >= 0) close(descriptor);
 }
 
+/* The process cannot enlarge the file. Returns an errno. */
+static int open_document(const struct unpacker_options *options, int *document)
+{
+    if (options->mode != UNPACKER_IMPORT && options->mode != UNPACKER_EXPORT) return 0;
+    const char *text = options->document ?: "";
+    off_t size = options->mode == UNPACKER_IMPORT ? UNPACKER_DOCUMENT_BYTES : (off_t)strlen(text);
+    *document = memfd_create("document", MFD_CLOEXEC | MFD_ALLOW_SEALING);
+    if (*document < 0 || ftruncate(*document, size) != 0) return errno;
+    if (!new_file_write_all(*document, text, strlen(text))) return errno;
+    if (lseek(*document, 0, SEEK_SET) != 0) return errno;
+    return fcntl(*document, F_ADD_SEALS, F_SEAL_GROW) == 0 ? 0 : errno;
+}
+
 struct unpacker *unpacker_start(const struct unpacker_options *options, GError **error)
 {
     int errors[2] = {-1, -1}, channel[2] = {-1, -1}, requests[2] = {-1, -1}, cause = 0;
@@ -79,7 +98,9 @@ struct unpacker *unpacker_start(const struct unpacker_options *options, GError *
     if (cause == 0 && options->mode != UNPACKER_IMPORT) {
         if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, requests) != 0) cause = errno;
     }
-    if (cause == 0) cause = spawn(options, requests[1], channel[1], errors[1], &pid);
+    int document = -1;
+    if (cause == 0) cause = open_document(options, &document);
+    if (cause == 0) cause = spawn(options, requests[1], channel[1], errors[1], document, &pid);
     close_if_open(errors[1]);
     close_if_open(channel[1]);
     close_if_open(requests[1]);
@@ -87,6 +108,7 @@ struct unpacker *unpacker_start(const struct unpacker_options *options, GError *
         close_if_open(errors[0]);
         close_if_open(channel[0]);
         close_if_open(requests[0]);
+        close_if_open(document);
         error_set(error, ERROR_FAILED, "cannot run '%s': %s", options->program, g_strerror(cause));
         return NULL;
     }
@@ -95,6 +117,7 @@ struct unpacker *unpacker_start(const struct unpacker_options *options, GError *
                                   .channel = channel[0],
                                   .errors = errors[0],
                                   .requests = requests[0],
+                                  .document = document,
                                   .offsets = g_new0(uint64_t, options->link_count),
                                   .options = *options};
     return unpacker;
@@ -172,10 +195,29 @@ bool unpacker_finish(struct unpacker *unpacker, uint64_t *size_bytes, GError **e
     guint64 size;
     uint64_t most =
         unpacker->options.mode == UNPACKER_IMPORT ? unpacker->options.max_bytes : INT64_MAX;
-    if (!g_ascii_string_to_unsigned(unpacker->report, 10, 0, most, &size, NULL))
+    g_auto(GStrv) numbers = g_strsplit(unpacker->report, " ", 2);
+    if (g_strv_length(numbers) != 2 ||
+        !g_ascii_string_to_unsigned(numbers[0], 10, 0, most, &size, NULL))
         return error_set(error, ERROR_FAILED, "brood-unpack reported an invalid size");
     if (size_bytes != NULL) *size_bytes = size;
+    unpacker->has_entries = !g_str_equal(numbers[1], "0");
     return true;
+}
+
+bool unpacker_has_entries(const struct unpacker *unpacker)
+{
+    return unpacker->has_entries;
+}
+
+GBytes *unpacker_read_document(const struct unpacker *unpacker, GError **error)
+{
+    off_t end = lseek(unpacker->document, 0, SEEK_CUR);
+    size_t size = (size_t)CLAMP(end, 0, UNPACKER_DOCUMENT_BYTES);
+    g_autofree char *bytes = g_malloc(size);
+    if (end >= 0 && pread(unpacker->document, bytes, size, 0) == (ssize_t)size)
+        return g_bytes_new_take(g_steal_pointer(&bytes), size);
+    fail_errno(error, "read from", "brood-unpack");
+    return NULL;
 }
 
 void unpacker_free(struct unpacker *unpacker)
@@ -184,6 +226,7 @@ void unpacker_free(struct unpacker *unpacker)
     if (unpacker->pid != 0) reap(unpacker);
     close_if_open(unpacker->channel);
     close_if_open(unpacker->requests);
+    close_if_open(unpacker->document);
     close(unpacker->errors);
     g_free(unpacker->offsets);
     g_free(unpacker);

@@ -29,6 +29,11 @@ const char *unpacker_mode_name(enum unpacker_mode mode);
 /* The process reads the links of a chain alternately. It asks for each piece by sending the link's
  * position, as a uint32_t, on its standard input. The response is one packet. */
 #define UNPACKER_PIECE_BYTES 65536
+/* The top directory of an archive may have a *document* besides the files, with the stored state
+ * (lib/model/state_document.h). The process reads or writes it as it is, on this descriptor. */
+#define UNPACKER_DOCUMENT_NAME ".brood-state.json"
+#define UNPACKER_DOCUMENT_BYTES (1 << 20) /* it may be formatted for editing */
+#define UNPACKER_DOCUMENT_FILENO 3
 /* Stands for `output`, if the caller uses unpacker_read. */
 #define UNPACKER_CALLER (-2)
 
@@ -44,6 +49,7 @@ struct unpacker_options {
     ssize_t (*read_link)(void *data, size_t position, void *bytes, size_t size, uint64_t offset,
                          GError **error);
     void *data;
+    const char *document;         /* for UNPACKER_EXPORT; may be NULL */
     uint64_t max_bytes;           /* that the files may occupy */
     const atomic_bool *cancelled; /* may be NULL; borrowed until the process is freed */
 };
@@ -64,6 +70,12 @@ ssize_t unpacker_read(void *unpacker, void *bytes, size_t size, GError **error);
  * ERROR_INVALID means bad input, ERROR_TOO_LARGE a limit, and ERROR_NO_SPACE a full disk. Their
  * texts are for users. ERROR_AGAIN means a cancellation, or an hour of waiting. */
 bool unpacker_finish(struct unpacker *unpacker, uint64_t *size_bytes, GError **error);
+
+/* After UNPACKER_IMPORT has finished: whether the archive had any entry besides its document. */
+bool unpacker_has_entries(const struct unpacker *unpacker);
+/* Likewise its document, which may be any bytes, for g_bytes_unref. It is empty if the archive had
+ * none. Returns NULL with an error. */
+GBytes *unpacker_read_document(const struct unpacker *unpacker, GError **error);
 
 /* Kills the process if it is still running. Accepts NULL. */
 void unpacker_free(struct unpacker *unpacker);

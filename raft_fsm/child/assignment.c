@@ -4,6 +4,7 @@
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/daemon_client.h"
 #include "raft_fsm/child/adoption.h"
+#include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
@@ -581,6 +582,7 @@ bool child_try_assign(struct state *state, const struct child_record *child, con
 {
     if (!may_assign(state, child, node, session)) return false;
     struct child_record *next = child_copy(child);
+    file_adoption_match_state(state, next);
     adoption_end(state, next);
     child_begin_assignment(state, next, node, state->index);
     child_make_checkpoint(state, next);

@@ -4,6 +4,7 @@
 #include "lib/model/spec/parameters.h"
 #include "raft_fsm/child/adoption.h"
 #include "raft_fsm/child/file_copies.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
@@ -471,6 +472,60 @@ bool file_adoption_has_news(const struct state *state, const char *node,
     return merge(state, &holder, &claim);
 }
 
+/* --------------------------------------------------------- the stored state */
+
+static void record_mismatch(struct state *state, struct child_record *next, const char *text)
+{
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "updated", text);
+}
+
+/* Makes `version` the newest, and says how to get the one that has the later `part`. */
+static bool return_to(struct state *state, struct child_record *next, const struct version *version,
+                      const char *part)
+{
+    g_autofree char *number = g_strdup_printf("%" PRIu64, saved_files_current(next->files).number);
+    if (version->number == 0 || version->lost) return false;
+    if (!child_restore(state, next, version, state->era.index, false, &(struct fault){0}))
+        return false;
+    g_autofree char *text = g_strdup_printf(
+        "the recovery found its files and its stored state from different moments, so both have "
+        "returned to version %" PRIu64 "; version %s has the later %s, until it expires",
+        version->number, number, part);
+    g_autofree char *advised = advice_append(text, ADVICE_RESTORE_VERSION, next->name, number);
+    record_mismatch(state, next, advised);
+    return true;
+}
+
+void file_adoption_match_state(struct state *state, struct child_record *next)
+{
+    if (!next->spec->saved || !child_has_backup_state(state, next)) return;
+    const struct version version = saved_files_find(next->files, child_backup_version(state, next));
+    if (return_to(state, next, &version, "files")) return;
+    uint64_t files_index = saved_files_current(next->files).content_id >> OBJECT_INDEX_SHIFT;
+    if (files_index >= state->era.files_index || child_has_unsaved_files(next))
+        record_mismatch(state, next,
+                        "its stored state is that of the backup, but it starts with files that may "
+                        "be later: they are not saved, or the backup's are gone");
+}
+
+/* The newest version has just been given the files of an earlier one. */
+static bool match_fallback(struct state *state, struct child_record *next)
+{
+    g_autoptr(GArray) versions = saved_files_list(next->files);
+    if (!child_has_backup_state(state, next) || versions->len < 2) return false;
+    const struct version *earlier = &g_array_index(versions, struct version, 1);
+    g_autofree char *text = saved_files_state(next->files, earlier->number);
+    if (g_strcmp0(text, stored_state_text(next->stored)) == 0 &&
+        earlier->alarm_at == next->stored->alarm_at_ms)
+        return false;
+    uint64_t index = next->stored->index;
+    if (!return_to(state, next, earlier, "state")) return false;
+    /* It is still older than any files that a node may report. */
+    if (next->stored != NULL) next->stored->index = index;
+    return true;
+}
+
 /* ------------------------------------------------------------ missing objects */
 
 static void record_fallback(struct state *state, const char *name, bool has_files)
@@ -479,7 +534,7 @@ static void record_fallback(struct state *state, const char *name, bool has_file
     if (child == NULL) return;
     struct child_record *next = child_copy(child);
     if (!has_files) string_set(&next->rare->restore_error, ERROR_NO_VERSION);
-    else
+    else if (!match_fallback(state, next))
         child_record_incident(state, next,
                               "its newest files were not in the backup or the store; it returns to "
                               "earlier ones, unless a node has a newer copy");

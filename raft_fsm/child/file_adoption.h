@@ -47,6 +47,10 @@ void file_adoption_review(struct state *state, const Brood__ReviewFiles *review)
 /* Ends the adoption once the store and all nodes have reported. */
 void file_adoption_advance(struct state *state);
 
+/* The child, which is being edited, is about to be assigned. If its state is the backup's, and its
+ * files are later, it gets the backup's files back. The later ones remain as a version. */
+void file_adoption_match_state(struct state *state, struct child_record *next);
+
 /* Gives a new child, which is being edited, the found files of its name. */
 void found_files_inherit(struct state *state, struct child_record *next);
 

@@ -61,26 +61,32 @@ static void restored_clear(struct restored *restored)
 typedef struct restored restored_scope;
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(restored_scope, restored_clear)
 
-/* Calls and messages are not taken back. The receipts stay, so that none takes effect twice, but
- * lose their replies, which are no longer true. The outbox is still delivered. */
-static struct stored_state *restored_state(const struct state *state,
-                                           const struct child_record *child,
-                                           const struct version *version)
+struct stored_state *child_replaced_state(const struct state *state,
+                                          const struct stored_state *stored, const char *text,
+                                          uint64_t alarm_at_ms)
 {
-    const Brood__StoredState present = stored_state_message(child->stored);
+    const Brood__StoredState present = stored_state_message(stored);
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
-    g_autofree char *text = saved_files_state(child->files, version->number);
-    bool is_newest = version->number == saved_files_current(child->files).number;
-    change.text = is_newest ? present.text : text;
-    change.has_alarm_at = is_newest ? present.alarm_at != 0 : version->alarm_at != 0;
-    change.alarm_at = is_newest ? present.alarm_at : version->alarm_at;
-    if (stored_state_outbox(child->stored)[0] != '\0') change.outbox = present.outbox;
-    g_autoptr(stored_state_scope) receipts = stored_state_without_data(child->stored);
+    change.text = (char *)text;
+    if (alarm_at_ms != 0) MESSAGE_SET(&change, alarm_at, alarm_at_ms);
+    if (stored_state_outbox(stored)[0] != '\0') change.outbox = present.outbox;
+    g_autoptr(stored_state_scope) receipts = stored_state_without_data(stored);
     if (change.text == NULL && !change.has_alarm_at && change.outbox == NULL)
         return g_steal_pointer(&receipts);
     MESSAGE_SET(&change, from_reply, present.from_reply);
     MESSAGE_SET(&change, index, state->index);
     return stored_state_apply(receipts, &change);
+}
+
+static struct stored_state *restored_state(const struct state *state,
+                                           const struct child_record *child,
+                                           const struct version *version)
+{
+    const Brood__StoredState present = stored_state_message(child->stored);
+    if (version->number == saved_files_current(child->files).number)
+        return child_replaced_state(state, child->stored, present.text, present.alarm_at);
+    g_autofree char *text = saved_files_state(child->files, version->number);
+    return child_replaced_state(state, child->stored, text, version->alarm_at);
 }
 
 static bool prepare(const struct state *state, const struct child_record *child,

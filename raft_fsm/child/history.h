@@ -24,6 +24,12 @@ bool restore_check_adopted(const struct state *state, const char *name, struct f
 /* Sets the fault that what a request replaces cannot be held, and returns false. */
 bool restore_refuse_unheld(const struct child_record *child, struct fault *fault);
 
+/* What becomes of `stored` when a request gives it this valid text, which may be NULL, and this
+ * alarm; for stored_state_unref. Calls and messages are not taken back: the receipts stay, so that
+ * none takes effect twice, but lose their replies, which are no longer true. The outbox stays. */
+struct stored_state *child_replaced_state(const struct state *state,
+                                          const struct stored_state *stored, const char *text,
+                                          uint64_t alarm_at_ms);
 /* Gives an unassigned child the data of `version`, which is one of its own that is not lost. `id`
  * identifies the restore for an undo. Does nothing if it has those data. Fails, and changes
  * nothing, if the present data cannot be kept, unless the caller `abandons_data`. */

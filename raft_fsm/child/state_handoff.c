@@ -20,12 +20,11 @@ void handoff_skip(struct state *state, struct child_record *next)
     g_clear_pointer(&next->rare->conflict_state, message_free);
 }
 
-static void overwrite_state(struct state *state, struct child_record *next, const char *text)
+static void disown_state(struct state *state, struct child_record *next)
 {
     handoff_skip(state, next);
     trial_keep(next);
     next->assigned->state_replaced = next->want_down;
-    child_overwrite_state(state, next, text);
     string_set(&next->rare->handoff_error, NULL);
 }
 
@@ -33,14 +32,20 @@ void handoff_discard(struct state *state, struct child_record *next)
 {
     if (stored_state_has_data(next->stored))
         state_record_child(state, next, "handoff_discarded", NULL);
-    overwrite_state(state, next, NULL);
+    disown_state(state, next);
+    child_overwrite_state(state, next, NULL);
+}
+
+void child_abandon_state(struct state *state, struct child_record *next, const char *reason)
+{
+    if (next->node != NULL && !next->want_down) child_order_stop(state, next, reason);
+    disown_state(state, next);
 }
 
 void child_replace_state(struct state *state, struct child_record *next, const char *text)
 {
-    if (next->node != NULL && !next->want_down)
-        child_order_stop(state, next, "its stored state was replaced");
-    overwrite_state(state, next, text);
+    child_abandon_state(state, next, "its stored state was replaced");
+    child_overwrite_state(state, next, text);
 }
 
 bool handoff_is_unwanted(const struct state *state, const struct child_record *child)

@@ -24,9 +24,11 @@ void handoff_record_export(struct state *state, struct child_record *next);
 void handoff_skip(struct state *state, struct child_record *next);
 /* Likewise, and deletes the stored state. A process that is being stopped cannot store another. */
 void handoff_discard(struct state *state, struct child_record *next);
-/* Replaces the stored state with `text`, which has passed stored_state_check; the alarm and the
- * receipts stay. NULL deletes all three. A process is restarted without a hand-off, and its further
- * writes are refused. */
+/* A request is about to replace the stored state. A process is restarted without a hand-off, and
+ * its further writes are refused. */
+void child_abandon_state(struct state *state, struct child_record *next, const char *reason);
+/* Does that, and replaces the stored state with `text`, which has passed stored_state_check; the
+ * alarm and the receipts stay. NULL deletes all three. */
 void child_replace_state(struct state *state, struct child_record *next, const char *text);
 
 #endif

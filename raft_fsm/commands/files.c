@@ -8,7 +8,8 @@
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/history.h"
 #include "raft_fsm/child/lifecycle.h"
-#include "raft_fsm/child/trial_data.h"
+#include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/applications.h"
@@ -220,7 +221,7 @@ static bool check_source(const Brood__ReplaceFiles *command, const struct spec *
                          struct fault *fault)
 {
     bool has_origin = command->origin == ORIGIN(UPLOAD) || command->origin == ORIGIN(COPY);
-    if (!has_origin || command->files_id == 0 || command->base_id == 0)
+    if (!has_origin || command->files_id == 0)
         return fault_set(fault, FAULT_INVALID, "", "the new files have not been stored");
     message_autofree Brood__ChildSpec *message = spec_unpack(spec);
     if (command->size_bytes > spec_saves(message)->max_size_bytes)
@@ -228,6 +229,33 @@ static bool check_source(const Brood__ReplaceFiles *command, const struct spec *
                          "the files have %" PRIu64 " bytes, but saves.max_size of '%s' is %" PRIu64,
                          command->size_bytes, command->name, spec_saves(message)->max_size_bytes);
     return true;
+}
+
+/* A child whose files are disposable can still get a state. */
+static bool check_saved(const Brood__ReplaceFiles *command, const struct spec *spec,
+                        const struct child_record *child, struct fault *fault)
+{
+    bool had_files = child != NULL && saved_files_has_versions(child->files);
+    if (spec->saved || (spec->channel && !spec->bound && command->base_id == 0 && !had_files))
+        return true;
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "the files of '%s' are not saved: set 'files: saved' in its spec",
+                     command->name);
+}
+
+static bool check_state(const struct state *state, const Brood__ReplaceFiles *command,
+                        const struct spec *spec, const struct child_record *child,
+                        struct fault *fault)
+{
+    if (command->state == NULL && command->alarm_at == 0) return true;
+    if (!spec->channel)
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "'%s' cannot get a stored state or an alarm: set 'channel: true' in its spec",
+            command->name);
+    return command->state == NULL ||
+           state_replacement_check(state, spec, child != NULL ? child->stored : NULL,
+                                   command->state, fault);
 }
 
 /* The objects were stored under a files_id before the command was proposed. */
@@ -274,12 +302,12 @@ static struct saved_files *replace_version(const struct state *state,
     link.bytes = link.whole_bytes = command->size_bytes;
     const struct version_change change = {.origin = command->origin,
                                           .release = child_release_label(state, child).number,
-                                          .files_number =
-                                              saved_files_newest(child->files).number + 1,
+                                          .files_number = saved_files_newest(child->files).number +
+                                                          child->spec->saved,
                                           .content_id = link.content_id,
                                           .size_bytes = command->size_bytes,
                                           .links = &links,
-                                          .link_count = 1,
+                                          .link_count = command->base_id != 0,
                                           .held_ms = VERSION_HOLD_MS};
     return child_replace_version(state, child, change, is_held);
 }
@@ -302,15 +330,14 @@ bool check_replace_files(const struct state *state, const Brood__ReplaceFiles *c
     if (child == NULL && !check_new_key(state, command, service, fault)) return false;
     const struct spec *spec =
         child != NULL ? child->spec : state_service(state, service)->wanted->spec;
-    if (!spec->saved)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "the files of '%s' are not saved: set 'files: saved' in its spec",
-                         command->name);
+    if (!check_saved(command, spec, child, fault)) return false;
     uint64_t newest = child != NULL ? saved_files_current(child->files).number : 0;
     if (!check_condition(command->condition, newest, fault)) return false;
     if (!check_source(command, spec, fault)) return false;
     if (!check_files_id(state, command, child, fault)) return false;
-    if (!state_check_new_object(state, command->base_id, fault)) return false;
+    if (command->base_id != 0 && !state_check_new_object(state, command->base_id, fault))
+        return false;
+    if (!check_state(state, command, spec, child, fault)) return false;
     if (child != NULL && !check_existing(state, command, child, fault)) return false;
     if (child != NULL && !check_held(state, command, child, fault)) return false;
     result->created = child == NULL;
@@ -327,16 +354,17 @@ void apply_replace_files(struct state *state, const Brood__ReplaceFiles *command
         child_create(state, command->name, state_workload(state, service)->wanted,
                      &(struct child_origin){.parameters = PARAMETERS_OF(command), .stopped = true});
     struct child_record *next = child_copy(sleeper_load(state, command->name));
-    trial_keep(next);
     if (next->files == NULL) next->files = saved_files_new(command->files_id);
     child_set_versions(state, next, replace_version(state, next, command, NULL));
+    child_set_stored(next,
+                     child_replaced_state(state, next->stored, command->state, command->alarm_at));
     g_autofree char *text =
         g_strdup_printf("version %" PRIu64 " was %s", saved_files_current(next->files).number,
                         command->origin == ORIGIN(COPY) ? "copied" : "uploaded");
     state_record_child(state, next, "updated", text);
-    child_revoke_copy(next);
+    if (next->spec->saved) child_revoke_copy(next);
     bool restarts = next->node != NULL && !next->want_down;
-    if (restarts) child_plan_stop(state, next, STOP_FOR(RESTART), "its files were replaced");
+    child_abandon_state(state, next, "its data were replaced");
     child_store(state, next, restarts ? "restart" : NULL);
     result->child = child_ref(state_child(state, command->name));
 }

@@ -184,7 +184,12 @@ struct key_record *key_of_worker(const struct state *state, const struct child_r
     key->has_run = worker->has_run;
     key->stored = stored_state_ref(worker->stored);
     key->files = saved_files_ref(worker->files);
-    key->wake_at_ms = sleeper_wake_at_ms(state, worker->stored);
+    /* An overdue alarm that a request has just put there has not failed, and need not wait. */
+    const struct version newest = saved_files_current(worker->files);
+    bool is_given = worker->stored != NULL && worker->stored->index == state->index &&
+                    newest.origin != ORIGIN(SAVE) && newest.saved_at == state->stamp_ms;
+    key->wake_at_ms =
+        is_given ? stored_state_due_ms(worker->stored) : sleeper_wake_at_ms(state, worker->stored);
     key->node = string_cache_get(state->strings, last_node(worker));
     key->rare = lasting_rare_fields(state, worker);
     key_take_copy(key, child_file_copy(worker));

@@ -4,6 +4,41 @@
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
 
+/* --------------------------------------------------------------- recoveries */
+
+/* The agent of an adopted process stores its state again, which gives that a new index. */
+static bool is_backup_state(const struct state *state, const struct stored_state *stored,
+                            uint64_t epoch)
+{
+    return epoch < state->era.index && !stored_state_data_equal(stored, NULL) &&
+           stored->index < state->era.index;
+}
+
+bool child_has_backup_state(const struct state *state, const struct child_record *child)
+{
+    return is_backup_state(state, child->stored, child->epoch) && !child_is_found(child);
+}
+
+static bool has_backup_files(const struct state *state, const struct version *version)
+{
+    return version->content_id >> OBJECT_INDEX_SHIFT < state->era.files_index;
+}
+
+static uint64_t find_backup_version(const struct state *state, const struct saved_files *files)
+{
+    const struct version current = saved_files_current(files);
+    if (has_backup_files(state, &current)) return 0;
+    g_autoptr(GArray) versions = saved_files_list(files);
+    EACH_ELEMENT (const struct version, version, versions)
+        if (has_backup_files(state, version)) return version->number;
+    return 0;
+}
+
+uint64_t child_backup_version(const struct state *state, const struct child_record *child)
+{
+    return child_has_backup_state(state, child) ? find_backup_version(state, child->files) : 0;
+}
+
 /* -------------------------------------------------------------------- rules */
 
 struct version_rule version_rule_without_limits(const struct state *state)
@@ -66,7 +101,8 @@ bool child_awaits_restore(const struct child_record *child)
 struct version_rule child_version_rule(const struct state *state, const struct child_record *child)
 {
     struct version_rule rule = rule_of(state, state_workload_of(state, child));
-    if (child_awaits_restore(child)) rule.pinned = child->rare->restore->version;
+    rule.pinned = child_awaits_restore(child) ? child->rare->restore->version
+                                              : child_backup_version(state, child);
     return rule;
 }
 
@@ -75,7 +111,11 @@ struct version_rule owner_version_rule(const struct state *state, const struct f
     if (owner->child != NULL) return child_version_rule(state, owner->child);
     const Brood__KeyTable *head = owner->table->head;
     bool is_removed = head->kind != TABLE(SLEEPERS);
-    return rule_of(state, is_removed ? NULL : state_workload(state, head->workload));
+    struct version_rule rule =
+        rule_of(state, is_removed ? NULL : state_workload(state, head->workload));
+    if (is_backup_state(state, key_table_stored(owner->table, owner->key), owner->key->epoch))
+        rule.pinned = find_backup_version(state, owner->files);
+    return rule;
 }
 
 /* ----------------------------------------------------------------- releases */

@@ -14,6 +14,13 @@ struct version_rule child_version_rule(const struct state *state, const struct c
 /* One under which nothing expires, and no files give way. */
 struct version_rule version_rule_without_limits(const struct state *state);
 
+/* Whether the child has the state or the alarm of the copy that the cluster was recovered from, and
+ * has not run since. */
+bool child_has_backup_state(const struct state *state, const struct child_record *child);
+/* If it then has later files, the number of the version that belongs to its state; otherwise 0.
+ * That version is kept until the child starts. */
+uint64_t child_backup_version(const struct state *state, const struct child_record *child);
+
 /* The release for which the child's next process gets a checkpoint: the one that has given it its
  * spec. A later release that only lists the same spec does not count. */
 uint64_t child_checkpoint_release(const struct state *state, const struct child_record *child);

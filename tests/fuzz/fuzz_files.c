@@ -1,7 +1,9 @@
-/* fuzz_files.c — any bytes as a decompressed difference of saved files, and as a record of an
- * index. What is accepted stays inside the directory. */
+/* fuzz_files.c — any bytes as a decompressed difference of saved files, as a record of an
+ * index, and as the document of an archive. What is accepted stays inside the directory. */
 #include "agent/saves/file_index_internal.h"
 #include "lib/base/each.h"
+#include "lib/model/json/json.h"
+#include "lib/model/state_document.h"
 #include "lib/pack/entry_rules.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
@@ -63,10 +65,24 @@ static void read_index(const uint8_t *data, size_t size)
     file_index_free(index);
 }
 
+/* What is accepted survives a download and another upload. */
+static void read_document(const uint8_t *data, size_t size)
+{
+    g_autofree char *text = NULL, *second_text = NULL;
+    uint64_t alarm_at_ms, second_alarm_at_ms;
+    struct fault fault;
+    if (!state_document_parse((const char *)data, size, &text, &alarm_at_ms, &fault)) return;
+    g_assert(text == NULL || json_check(text, strlen(text), NULL));
+    g_autofree char *again = state_document_format(text, alarm_at_ms);
+    g_assert(state_document_parse(again, strlen(again), &second_text, &second_alarm_at_ms, &fault));
+    g_assert(g_strcmp0(text, second_text) == 0 && alarm_at_ms == second_alarm_at_ms);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     read_stream(data, size);
     read_index(data, size);
+    read_document(data, size);
     return 0;
 }
 
@@ -80,6 +96,12 @@ void fuzz_seed(GPtrArray *corpus)
         {.type = ENTRY_FIFO, .path = "p"},
         {.type = ENTRY_REMOVED, .path = "r"},
     };
+    static const char *const documents[] = {"{}", "{\"state\": null, \"alarm_at\": null}",
+                                            "[{\"state\": 1}, {\"state\": 2}]",
+                                            "{\"state\": {\"state\": [1e999, \"\\u0000 \\\"\"]},\n "
+                                            "\"alarm_at\": \"9999-12-31T23:59:59.999Z\"}"};
+    for (size_t i = 0; i < G_N_ELEMENTS(documents); i++)
+        g_ptr_array_add(corpus, g_bytes_new_static(documents[i], strlen(documents[i])));
     GByteArray *stream = g_byte_array_new();
     struct byte_sink sink = {.write = byte_array_write, .data = stream};
     struct file_index *index = file_index_new();

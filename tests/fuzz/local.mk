@@ -130,5 +130,5 @@ tests_fuzz_fuzz_proxy_DEPENDENCIES = proxy/libproxy.a lib/httpd/libhttpd.a lib/m
 check_PROGRAMS += tests/fuzz/fuzz_files
 tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_files_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
-tests_fuzz_fuzz_files_LDADD = agent/libagent.a lib/pack/libpack.a $(BASE_LIBS) $(XXHASH_LIBS)
-tests_fuzz_fuzz_files_DEPENDENCIES = agent/libagent.a lib/base/libbase.a
+tests_fuzz_fuzz_files_LDADD = agent/libagent.a lib/pack/libpack.a $(MODEL_LIBS) $(XXHASH_LIBS)
+tests_fuzz_fuzz_files_DEPENDENCIES = agent/libagent.a lib/model/libmodel.a

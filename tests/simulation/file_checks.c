@@ -6,6 +6,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/object_settings.h"
+#include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
@@ -245,9 +246,10 @@ static void check_recovered_start(const struct child_record *child, const struct
         !objects_have(last->version))
         return;
     Brood__FilesVersion newest = saved_files_newest(child->files);
-    bool has_ended_trial =
-        newest.origin == ORIGIN(RESTORE) && newest.number > last->version->number;
-    if (!has_ended_trial && !descends_from(contents, objects_contents(last->version)))
+    /* For the end of a trial, or to match the recovered state. A new state may have followed. */
+    bool is_restored = saved_files_past(child->files).last_request != 0 &&
+                       newest.number > last->version->number;
+    if (!is_restored && !descends_from(contents, objects_contents(last->version)))
         world_fail("after the recovery, %s starts on n%u with the contents %" PRIu64
                    ", although the store has %" PRIu64,
                    task->name, task->node, contents, objects_contents(last->version));
@@ -559,7 +561,9 @@ static void replace_some(void *data)
     if (lists->len == 0) return;
     EACH_POINTER (const struct named_files, list, lists)
         merge_links(list);
-    workload_submit(upload_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
+    /* An upload deletes the state, which the callers of a counter would take for a loss. */
+    const struct named_files *target = lists->pdata[random_below(RANDOM_FILES, lists->len)];
+    if (!callers_use(target->name)) workload_submit(upload_new(target), NULL, NULL);
     workload_submit(loss_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
 }
 

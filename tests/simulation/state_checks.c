@@ -13,6 +13,7 @@ struct kept {
     unsigned version;
     uint64_t epoch;          /* under which `version` was committed */
     unsigned copied_version; /* in the copy of the last recovery */
+    uint64_t replaced_index; /* of the last upload */
     bool is_of_service;
     bool is_from_copy; /* nothing has been committed since a recovery */
 };
@@ -178,6 +179,8 @@ static void commit(const struct child_record *child, unsigned version)
         g_array_append_val(checks.kept, first);
     }
     struct kept *kept = find_kept(child->name);
+    if (child->epoch < kept->replaced_index)
+        world_fail("a process of %s has overwritten the state of an upload", child->name);
     unsigned ancestor = version, oldest_new = version;
     for (; ancestor > kept->version; ancestor = version_get(ancestor)->parent) {
         commit_version(kept, ancestor);
@@ -278,10 +281,22 @@ static void follow_recovery(const struct state *state)
     }
 }
 
+/* The simulated archives have no state. */
+static void follow_upload(const struct state *state, const char *name)
+{
+    struct kept *kept = find_kept(name);
+    if (kept == NULL) return;
+    kept->version = 0;
+    kept->replaced_index = state_index(state);
+}
+
 void state_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result)
 {
     if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) follow_recovery(state);
+    if (command->kind_case == BROOD__COMMAND__KIND_REPLACE_FILES && result->changed &&
+        result->fault.code == FAULT_NONE && result->original_index == 0)
+        follow_upload(state, command->replace_files->name);
     for (guint i = 0; result->states != NULL && i < result->states->len; i++)
         follow_write(state, command->report->report->states[i], result->states->pdata[i]);
     for (guint i = checks.kept->len; i > 0; i--) {

@@ -115,9 +115,9 @@ void confine_to_directory(void)
     confine(leave_root_with_directory, true);
 }
 
-void confine_to_descriptors(void)
+void confine_to_descriptors(int last)
 {
-    closefrom(STDERR_FILENO + 1);
+    closefrom(last + 1);
     confine(leave_root_with_nothing, false);
     lower_limit(RLIMIT_NOFILE, 0);
 }

@@ -6,7 +6,7 @@
 
 /* Leaves access to the working directory, which root gives to `nobody`. */
 void confine_to_directory(void);
-/* Leaves only the standard descriptors. No file or socket can be opened. */
-void confine_to_descriptors(void);
+/* Leaves only the descriptors up to `last`. No file or socket can be opened. */
+void confine_to_descriptors(int last);
 
 #endif

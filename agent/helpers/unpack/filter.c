@@ -99,7 +99,7 @@ static bool open_input(const struct filter *filter, struct input *input, GError 
 {
     input->runs = g_array_new(false, false, sizeof(struct run));
     if (filter->mode == UNPACKER_IMPORT) {
-        input->archive = tar_reader_open(STDIN_FILENO, error);
+        input->archive = tar_reader_open(STDIN_FILENO, UNPACKER_DOCUMENT_FILENO, error);
         if (input->archive == NULL) return false;
     } else {
         input->stream.read = decompressor_read;
@@ -274,8 +274,9 @@ static bool run(struct filter *filter, GError **error)
         if (!open_input(filter, input, error)) return false;
     if (filter->mode == UNPACKER_EXPORT) {
         filter->writer = tar_writer_open(STDOUT_FILENO, error);
-        return filter->writer != NULL && merge(filter, error) &&
-               tar_writer_close(filter->writer, error);
+        if (filter->writer == NULL) return false;
+        if (!tar_writer_add_document(filter->writer, UNPACKER_DOCUMENT_FILENO, error)) return false;
+        return merge(filter, error) && tar_writer_close(filter->writer, error);
     }
     if (filter->mode != UNPACKER_READ)
         filter->compressor = compressor_new(COMPRESSION_LEVEL, 0, write_output, NULL);
@@ -305,7 +306,8 @@ void filter_run(int count, char **arguments)
               stderr);
         _exit(2);
     }
-    confine_to_descriptors();
+    bool has_archive = filter.mode == UNPACKER_IMPORT || filter.mode == UNPACKER_EXPORT;
+    confine_to_descriptors(has_archive ? UNPACKER_DOCUMENT_FILENO : STDERR_FILENO);
 
     filter.input_count = filter.mode == UNPACKER_IMPORT ? 1 : strtoul(arguments[2], NULL, 10);
     filter.inputs = g_new0(struct input, filter.input_count);
@@ -320,7 +322,8 @@ void filter_run(int count, char **arguments)
         fprintf(stderr, "%s\n", error->message);
         _exit(exit_status_of(error));
     }
-    fprintf(stderr, "%" PRIu64 "\n",
-            filter.mode == UNPACKER_IMPORT ? filter.tree.totals.size_bytes : filter.stream_bytes);
+    fprintf(stderr, "%" PRIu64 " %" PRIu64 "\n",
+            filter.mode == UNPACKER_IMPORT ? filter.tree.totals.size_bytes : filter.stream_bytes,
+            filter.tree.totals.count);
     _exit(0);
 }

@@ -1,23 +1,40 @@
 #include "agent/helpers/unpack/tar_entries.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
+#include "lib/base/fail_errno.h"
+#include "lib/base/files/new_file.h"
 #include "lib/model/limits.h"
 #include "lib/pack/entry_rules.h"
+#include "lib/pack/unpacker.h"
 #include <archive.h>
 #include <archive_entry.h>
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
 #define NS_PER_SECOND 1000000000
 /* Shorter holes are stored as zeros, because not every tar program supports sparse files. */
 #define HOLE_BYTES_MIN 65536
 #define USTAR_NAME_BYTES 100
 
+#define DOCUMENT_NAME_BYTES (sizeof UNPACKER_DOCUMENT_NAME - 1)
+
+static uint8_t document_bytes[UNPACKER_DOCUMENT_BYTES];
+
+/* Whether the path's first name is that of the document, with any number of `~` after it. */
+static bool resembles_document(const char *path)
+{
+    if (path == NULL || !g_str_has_prefix(path, UNPACKER_DOCUMENT_NAME)) return false;
+    const char *rest = path + DOCUMENT_NAME_BYTES + strspn(path + DOCUMENT_NAME_BYTES, "~");
+    return *rest == '\0' || *rest == '/';
+}
+
 /* ---------------------------------------------------------------- reading */
 
 struct tar_reader {
     struct archive *archive;
     uint64_t skipped_count;
+    int document; /* -1 once it has been written */
     /* The last piece of the current file that libarchive has returned. */
     const uint8_t *piece;
     uint64_t piece_start, piece_end; /* both UINT64_MAX after the last one */
@@ -31,7 +48,7 @@ static bool fail_reading(struct archive *archive, GError **error)
                      "cannot read the archive: %s", why != NULL ? why : "it is damaged");
 }
 
-struct tar_reader *tar_reader_open(int descriptor, GError **error)
+struct tar_reader *tar_reader_open(int descriptor, int document, GError **error)
 {
     struct archive *archive = archive_read_new();
     archive_read_support_filter_gzip(archive);
@@ -44,6 +61,7 @@ struct tar_reader *tar_reader_open(int descriptor, GError **error)
     }
     struct tar_reader *reader = g_new0(struct tar_reader, 1);
     reader->archive = archive;
+    reader->document = document;
     return reader;
 }
 
@@ -113,6 +131,37 @@ static bool is_skipped(const struct entry *entry)
            (entry->type == ENTRY_DIRECTORY && g_strcmp0(entry->path, "") == 0);
 }
 
+static bool is_document(const char *path)
+{
+    return resembles_document(path) && path[DOCUMENT_NAME_BYTES] != '~';
+}
+
+static void unescape(char *path)
+{
+    if (!resembles_document(path) || is_document(path)) return;
+    char *tilde = path + DOCUMENT_NAME_BYTES;
+    memmove(tilde, tilde + 1, strlen(tilde));
+}
+
+static bool pass_document(struct tar_reader *reader, const struct entry *entry, GError **error)
+{
+    if (entry->type != ENTRY_FILE || entry->size == 0 || entry->path[DOCUMENT_NAME_BYTES] != '\0')
+        return error_set(error, ERROR_INVALID,
+                         "'%s' must be a file with the stored state; anything else of that name "
+                         "needs a '~' after it",
+                         UNPACKER_DOCUMENT_NAME);
+    if (reader->document < 0)
+        return error_set(error, ERROR_INVALID, "it has '%s' twice", UNPACKER_DOCUMENT_NAME);
+    if (entry->size > sizeof document_bytes)
+        return error_set(error, ERROR_TOO_LARGE, "'%s' has more than %zu bytes",
+                         UNPACKER_DOCUMENT_NAME, sizeof document_bytes);
+    if (!tar_reader_read(reader, 0, document_bytes, entry->size, error)) return false;
+    if (!new_file_write_all(reader->document, document_bytes, entry->size))
+        return fail_errno(error, "write", UNPACKER_DOCUMENT_NAME);
+    reader->document = -1;
+    return true;
+}
+
 bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *runs, GError **error)
 {
     struct archive_entry *header;
@@ -129,12 +178,16 @@ bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *run
         if (result != ARCHIVE_OK && result != ARCHIVE_WARN)
             return fail_reading(reader->archive, error);
         *entry = entry_of(header);
-        if (!is_skipped(entry)) break;
+        reader->piece_start = reader->piece_end = 0;
+        if (is_skipped(entry)) continue;
+        if (!is_document(entry->path)) break;
+        if (!pass_document(reader, entry, error)) return false;
     }
+    unescape(entry->path);
+    if (entry->type == ENTRY_HARD_LINK) unescape(entry->target);
     struct entry_totals alone = {0};
     if (!entry_totals_add(&alone, entry, 0, 0, error)) return false;
     find_runs(header, entry->size, runs);
-    reader->piece_start = reader->piece_end = 0;
     return true;
 }
 
@@ -223,6 +276,38 @@ static void describe_holes(struct archive_entry *header, uint64_t size, const GA
         archive_entry_sparse_add_entry(header, (la_int64_t)start, (la_int64_t)(size - start));
 }
 
+static bool write_header(struct archive *writer, struct archive_entry *header, GError **error)
+{
+    int result = archive_write_header(writer, header);
+    archive_entry_free(header);
+    /* There is a warning for each name that is not ASCII, which is then stored as it is. */
+    if (result != ARCHIVE_OK && result != ARCHIVE_WARN) return fail_writing(writer, error);
+    return true;
+}
+
+bool tar_writer_add_document(struct archive *writer, int document, GError **error)
+{
+    ssize_t size = read(document, document_bytes, sizeof document_bytes);
+    if (size < 0) return fail_errno(error, "read", UNPACKER_DOCUMENT_NAME);
+    if (size == 0) return true;
+    struct archive_entry *header = archive_entry_new();
+    archive_entry_copy_pathname(header, UNPACKER_DOCUMENT_NAME);
+    archive_entry_set_filetype(header, AE_IFREG);
+    archive_entry_set_perm(header, 0600);
+    archive_entry_set_size(header, size);
+    /* GNU tar warns about a time of 0. The present time would give one version many archives. */
+    archive_entry_set_mtime(header, 1, 0);
+    if (!write_header(writer, header, error)) return false;
+    return tar_writer_write(writer, document_bytes, (size_t)size, error);
+}
+
+/* For g_free. */
+static char *escape(const char *path)
+{
+    if (!resembles_document(path)) return g_strdup(path);
+    return g_strconcat(UNPACKER_DOCUMENT_NAME "~", path + DOCUMENT_NAME_BYTES, NULL);
+}
+
 bool tar_writer_add(struct archive *writer, const struct entry *entry, const GArray *runs,
                     GError **error)
 {
@@ -233,20 +318,17 @@ bool tar_writer_add(struct archive *writer, const struct entry *entry, const GAr
                                      [ENTRY_FIFO] = AE_IFIFO};
     g_assert(entry->type != ENTRY_END && entry->type != ENTRY_REMOVED);
     struct archive_entry *header = archive_entry_new();
-    archive_entry_copy_pathname(header, entry->path);
+    g_autofree char *path = escape(entry->path), *target = escape(entry->target);
+    archive_entry_copy_pathname(header, path);
     archive_entry_set_filetype(header, types[entry->type]);
     archive_entry_set_perm(header, entry->mode);
     archive_entry_set_mtime(header, (time_t)(entry->mtime_ns / NS_PER_SECOND),
                             (long)(entry->mtime_ns % NS_PER_SECOND));
     archive_entry_set_size(header, (la_int64_t)entry->size);
     if (entry->type == ENTRY_SYMBOLIC_LINK) archive_entry_copy_symlink(header, entry->target);
-    if (entry->type == ENTRY_HARD_LINK) archive_entry_copy_hardlink(header, entry->target);
-    if (may_be_sparse(entry->path)) describe_holes(header, entry->size, runs);
-    int result = archive_write_header(writer, header);
-    archive_entry_free(header);
-    /* There is a warning for each name that is not ASCII, which is then stored as it is. */
-    if (result != ARCHIVE_OK && result != ARCHIVE_WARN) return fail_writing(writer, error);
-    return true;
+    if (entry->type == ENTRY_HARD_LINK) archive_entry_copy_hardlink(header, target);
+    if (may_be_sparse(path)) describe_holes(header, entry->size, runs);
+    return write_header(writer, header, error);
 }
 
 bool tar_writer_write(struct archive *writer, const void *bytes, size_t size, GError **error)

@@ -1,6 +1,10 @@
 /* tar_entries.h — converts between tar archives and the entries of lib/pack/entry_stream.h. The
  * process must be in the C locale; in another one, libarchive would normalise names. It makes one
- * pass and exits, so nothing is freed. */
+ * pass and exits, so nothing is freed.
+ *
+ * In an archive, UNPACKER_DOCUMENT_NAME always means the document, wherever it comes, so that an
+ * archive can be unpacked and packed again. An entry of that name, with any number of `~` after it,
+ * has one more `~` in the archive. */
 #ifndef BROOD_AGENT_HELPERS_UNPACK_TAR_ENTRIES_H
 #define BROOD_AGENT_HELPERS_UNPACK_TAR_ENTRIES_H
 
@@ -8,8 +12,9 @@
 
 struct tar_reader;
 
-/* The archive may be compressed with gzip, xz or zstd. Returns NULL with an error. */
-struct tar_reader *tar_reader_open(int descriptor, GError **error);
+/* The archive may be compressed with gzip, xz or zstd. Its document is written to the descriptor
+ * `document` when tar_reader_next passes it. Returns NULL with an error. */
+struct tar_reader *tar_reader_open(int descriptor, int document, GError **error);
 /* Like entry_read and runs_read together; the runs are RUN_NEW and RUN_HOLE. Skips the top
  * directory, devices and sockets. The entry is valid by itself. */
 bool tar_reader_next(struct tar_reader *reader, struct entry *entry, GArray *runs, GError **error);
@@ -21,6 +26,8 @@ struct archive;
 
 /* Begins a pax archive that is compressed with zstd. Returns NULL with an error. */
 struct archive *tar_writer_open(int descriptor, GError **error);
+/* Adds the content of the regular file as the document, unless it is empty. */
+bool tar_writer_add_document(struct archive *writer, int document, GError **error);
 /* A file's entry must be followed by all of its content, including the zeros of its holes. */
 bool tar_writer_add(struct archive *writer, const struct entry *entry, const GArray *runs,
                     GError **error);

@@ -5,8 +5,10 @@
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "lib/client/call.h"
+#include "lib/model/state_document.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/versions.h"
 #include "raft_fsm/views/removed_workloads.h"
 #include <inttypes.h>
 
@@ -39,6 +41,7 @@ void archive_transfer_clear(void *data)
     version_archive_free(transfer->archive);
     inbound_clear(&transfer->inbound);
     g_free(transfer->source);
+    g_free(transfer->state);
     g_free(transfer->save.error);
 }
 
@@ -167,20 +170,42 @@ static struct child_record *find_source(struct request *request, const char *nam
     return child;
 }
 
+/* One record has the files and the state, so they are what a start at this moment would find. */
+static void take_version(struct archive_transfer *transfer, const struct child_record *child,
+                         uint64_t number)
+{
+    bool is_newest = number == saved_files_current(child->files).number;
+    transfer->files_id = saved_files_id(child->files);
+    transfer->version = saved_files_find(child->files, number);
+    transfer->state = is_newest ? g_strdup(stored_state_text(child->stored))
+                                : saved_files_state(child->files, number);
+    if (is_newest && child->stored != NULL) transfer->version.alarm_at = child->stored->alarm_at_ms;
+    transfer->has_document =
+        child->spec->channel || transfer->state != NULL || transfer->version.alarm_at != 0;
+}
+
 static void select_version(struct request *request)
 {
     struct archive_transfer *transfer = request->data;
     g_autoptr(child_scope) child = find_source(request, transfer->source);
     if (child == NULL) return;
     uint64_t number = transfer->version.number;
-    transfer->files_id = saved_files_id(child->files);
-    transfer->version =
-        number != 0 ? saved_files_find(child->files, number) : saved_files_current(child->files);
-    if (transfer->version.content_id != 0) transfer->selected(request);
-    else if (number != 0)
+    uint64_t recovered = child_backup_version(request_read_lock(request), child);
+    request_read_unlock(request);
+    take_version(transfer, child, number ?: recovered ?: saved_files_current(child->files).number);
+    /* The copy of a service includes the keys that have no data yet. */
+    bool may_be_empty = transfer->as_base && child->is_worker;
+    if (number != 0 && transfer->version.number == 0)
         response_problem(request, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
                          child->name, number);
-    else response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no saved files", child->name);
+    else if (number == 0 && child->spec->bound)
+        response_problem(request, FAULT_CONFLICT, "",
+                         "the files of '%s' are not saved: set 'files: saved' in its spec",
+                         child->name);
+    else if (transfer->version.number == 0 && !may_be_empty)
+        response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no saved files or stored state",
+                         child->name);
+    else transfer->selected(request);
 }
 
 void archive_transfer_select(struct request *request, const char *child, uint64_t number,
@@ -213,7 +238,11 @@ void archive_transfer_load(void *data)
 {
     struct archive_transfer *transfer = data;
     g_autoptr(GError) error = NULL;
+    if (transfer->as_base && transfer->version.content_id == 0) return; /* it needs no object */
+    g_autofree char *document = NULL;
+    if (transfer->has_document && !transfer->as_base)
+        document = state_document_format(transfer->state, transfer->version.alarm_at);
     if (!version_archive_load(transfer->archive, transfer->source, transfer->files_id,
-                              transfer->version.content_id, transfer->as_base, &error))
+                              transfer->version.content_id, transfer->as_base, document, &error))
         archive_transfer_fail(transfer, error);
 }

@@ -15,9 +15,11 @@ struct archive_transfer {
     /* The stored version that is read, once archive_transfer_select has found it. */
     char *source;
     uint64_t files_id;
-    struct version version;
+    struct version version; /* also the newest one has its `alarm_at` */
+    char *state;            /* NULL: none */
 
     /* Private. */
+    bool has_document;
     request_step *selected;
     struct {
         const char *child;
@@ -40,7 +42,7 @@ void archive_transfer_save(struct request *request, const char *child, const cha
                            const char *advice, request_step *then);
 
 /* Finds a version of `child`, which needs the right `operate`, and calls `then`; or responds with a
- * problem. A `number` of 0 means the present files, for which a running child saves first. */
+ * problem. A `number` of 0 means the present data, for which a running child saves first. */
 void archive_transfer_select(struct request *request, const char *child, uint64_t number,
                              request_step *then);
 /* A step: begins to read that version, or sets the transfer's fault. */

@@ -1,4 +1,4 @@
-/* files_download.c — sends one version of a child's files as an archive. Its size is not known in
+/* files_download.c — sends one version of a child's data as an archive. Its size is not known in
  * advance, so after a failure the connection is closed without the last chunk. */
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"

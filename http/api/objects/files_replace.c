@@ -1,11 +1,11 @@
-/* files_replace.c — makes an uploaded archive or another child's files the
+/* files_replace.c — makes an uploaded archive or another child's files, state and alarm the
  * newest version of a child. On the leader, each of them takes the same steps:
  *
  *  1. The command is tried, so that nothing is transferred in vain.
  *  2. The source is opened. It then stays readable, even if the next save displaces its version.
  *  3. A running child saves, so that the version that is replaced has its latest writes.
- *  4. The source is stored as a new base, in which a recovered cluster can also find it. From
- *     here on, the child cannot save.
+ *  4. Its files, if it has any, are stored as a new base, in which a recovered cluster can also
+ *     find them. From here on, the child cannot save.
  *  5. The command is proposed. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
@@ -39,6 +39,7 @@ struct replacement {
     Brood__ReplaceFiles *command;
     uint64_t source_version; /* 0: the newest */
     bool may_overwrite;
+    bool has_files;                 /* false for an upload until its end */
     uint64_t max_bytes, body_bytes; /* of an upload: its files' limit, and what has arrived */
     Brood__FilesCopy *header;       /* of the new object */
     struct object_upload *upload;
@@ -138,10 +139,11 @@ static struct child_record *find_target(const struct state *state, const char *n
 static bool check_overwrite(const struct replacement *replacement, const struct child_record *child,
                             struct fault *fault)
 {
-    if (replacement->may_overwrite || child == NULL || !saved_files_has_versions(child->files))
+    if (replacement->may_overwrite || child == NULL || saved_files_count(child->files) == 0)
         return true;
     return fault_set(fault, FAULT_EXISTS, "/replace",
-                     "'%s' already has files; to replace them, confirm with --replace ('replace' "
+                     "'%s' already has files or a stored state; to replace them, confirm with "
+                     "--replace ('replace' "
                      "in the API)",
                      child->name);
 }
@@ -152,8 +154,11 @@ static bool try_command(struct request *request, const struct state *state, stru
     struct replacement *replacement = request->data;
     Brood__ReplaceFiles *replace = replacement->command;
     g_autoptr(child_scope) child = find_target(state, replace->name);
-    MESSAGE_SET(replace, files_id, child != NULL ? child_files_id(child) : state_inherited_files_id(state, replace->name) ?: state_index(state));
-    MESSAGE_SET(replace, base_id, state_index(state) << OBJECT_INDEX_SHIFT);
+    uint64_t own_id =
+        child != NULL ? child_files_id(child) : state_inherited_files_id(state, replace->name);
+    MESSAGE_SET(replace, files_id, own_id ?: state_index(state));
+    if (replacement->has_files)
+        MESSAGE_SET(replace, base_id, state_index(state) << OBJECT_INDEX_SHIFT);
     Brood__Caller caller = auth_caller(request);
     Brood__Command *command = COMMAND(REPLACE_FILES, .replace_files = replace);
     command->caller = &caller;
@@ -255,20 +260,31 @@ static void store(struct request *request)
     if (try_command(request, state, &fault))
         replacement->header = header_new(state, replacement->command);
     request_read_unlock(request);
-    if (replacement->header != NULL) transfer_try(request, store_archive, on_stored);
-    else auth_refuse(request, &fault);
+    if (replacement->header == NULL) auth_refuse(request, &fault);
+    else if (replacement->has_files) transfer_try(request, store_archive, on_stored);
+    else propose(request);
 }
 
 static void save_and_store(struct request *request)
 {
     const struct replacement *replacement = request->data;
-    if (request->dry_run) propose(request);
+    struct fault fault;
+    if (!check_command(request, &fault)) auth_refuse(request, &fault);
+    else if (request->dry_run) propose(request);
     else if (replacement->command->abandon_data) store(request);
     else
         archive_transfer_save(request, request->arguments[0], "/abandon_data",
                               "to give them up, confirm with --abandon-data ('abandon_data' in "
                               "the API)",
                               store);
+}
+
+static void set_contents(struct replacement *replacement, const struct archive_contents *contents)
+{
+    replacement->has_files = contents->has_files;
+    replacement->command->state = g_strdup(contents->state);
+    MESSAGE_SET(replacement->command, size_bytes, contents->size_bytes);
+    MESSAGE_SET(replacement->command, alarm_at, contents->alarm_at_ms);
 }
 
 /* ------------------------------------------------------------------ a stored version */
@@ -302,7 +318,11 @@ static void on_selected(struct request *request)
 {
     struct replacement *replacement = request->data;
     struct fault fault;
-    MESSAGE_SET(replacement->command, size_bytes, replacement->transfer.version.size_bytes);
+    const struct version *version = &replacement->transfer.version;
+    set_contents(replacement, &(struct archive_contents){.has_files = version->content_id != 0,
+                                                         .size_bytes = version->size_bytes,
+                                                         .state = replacement->transfer.state,
+                                                         .alarm_at_ms = version->alarm_at});
     inherit_parameters(request, request_read_lock(request));
     request_read_unlock(request);
     if (check_command(request, &fault))
@@ -362,15 +382,15 @@ static void write_archive(void *data, const GByteArray *bytes, bool is_last)
     struct version_archive *archive = replacement->transfer.archive;
     struct fault *fault = fault_of(replacement);
     g_autoptr(GError) error = NULL;
-    uint64_t size_bytes = 0;
+    const struct archive_contents *contents = NULL;
     bool is_first = replacement->body_bytes == 0;
     replacement->body_bytes += bytes->len;
     if (!check_body_size(replacement->body_bytes, replacement->max_bytes, fault)) return;
     if (replacement->body_bytes == 0) error_set(&error, ERROR_INVALID, "it is empty");
     else if (is_first) version_archive_begin(archive, replacement->max_bytes, &error);
     if (error == NULL) version_archive_write(archive, bytes->data, bytes->len, &error);
-    if (error == NULL && is_last) version_archive_finish(archive, &size_bytes, &error);
-    MESSAGE_SET(replacement->command, size_bytes, size_bytes);
+    if (error == NULL && is_last) contents = version_archive_finish(archive, &error);
+    if (contents != NULL) set_contents(replacement, contents);
     if (error == NULL) return;
     if (error_is(error, ERROR_INVALID))
         fault_set(fault, FAULT_INVALID, "", "the archive is invalid: %s", error->message);

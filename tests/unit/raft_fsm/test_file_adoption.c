@@ -8,6 +8,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/records.h"
+#include "raft_fsm/store/versions.h"
 #include "tests/unit/raft_fsm/era_rig.h"
 #undef DO /* both rigs define it */
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -506,6 +507,66 @@ END_TEST
 
 /* ------------------------------------------------------------------ missing objects */
 
+static Brood__FilesCopy *use_with_state(const char *text)
+{
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    DO(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false));
+    save();
+    DO(report_state(state, KEY, text));
+    complete(KEY);
+    return describe_key();
+}
+
+START_TEST(a_key_whose_objects_are_missing_gets_the_state_of_the_files_that_it_falls_back_to)
+{
+    deploy(web_with(1, ON_DEMAND ",'channel':true"));
+    COPY first = use_with_state("1");
+    COPY second = use_with_state("2");
+    back_up();
+    recover();
+    Brood__MissingObjects *missing = message_new(&brood__missing_objects__descriptor);
+    missing->name = g_strdup(KEY);
+    missing->files_id = first->files_id;
+    missing->ids = g_memdup2(&second->version->content_id, sizeof(uint64_t));
+    missing->n_ids = 1;
+    Brood__Command *command = store_review(NULL, true);
+    MESSAGE_APPEND(command->review_files, missing, missing);
+    DO(command);
+    expect_key(first, NULL);
+    g_autoptr(child_scope) child = key();
+    ck_assert_pstr_eq(stored_state_text(child->stored), "1");
+    g_autofree char *later =
+        saved_files_state(child->files, saved_files_current(child->files).number - 1);
+    ck_assert_pstr_eq(later, "2");
+}
+END_TEST
+
+START_TEST(the_files_that_belong_to_the_recovered_state_do_not_expire_while_the_key_sleeps)
+{
+    deploy(web_with(1, ON_DEMAND ",'channel':true"));
+    COPY first = use_with_state("1");
+    back_up();
+    COPY second = use_with_state("2");
+    recover_with(second, second, NULL);
+    struct files_owner owner;
+    ck_assert(state_find_files(state, KEY, first->files_id, &owner));
+    struct version_rule rule = owner_version_rule(state, &owner);
+    rule.steady_ms += 1000 * VERSION_HOLD_MS;
+    g_autoptr(saved_files_scope) rest = versions_expire(owner.files, &rule);
+    ck_assert_uint_ne(
+        saved_files_find_content(rest ?: owner.files, first->version->content_id).number, 0);
+
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    const struct child_record *child = state_child(state, KEY);
+    ck_assert_uint_eq(saved_files_newest(child->files).content_id, first->version->content_id);
+    ck_assert_pstr_eq(stored_state_text(child->stored), "1");
+    ck_assert_uint_ne(saved_files_find_content(child->files, second->version->content_id).held_ms,
+                      0);
+}
+END_TEST
+
 START_TEST(a_key_whose_objects_are_missing_falls_back_but_never_starts_empty)
 {
     COPY first = use_on("n1");
@@ -631,6 +692,10 @@ Suite *suite_file_adoption(void)
     tests = tcase_create("with other workloads");
     tcase_set_timeout(tests, 120);
     tcase_add_checked_fixture(tests, set_up_store, tear_down_backup);
+    tcase_add_test(
+        tests, a_key_whose_objects_are_missing_gets_the_state_of_the_files_that_it_falls_back_to);
+    tcase_add_test(tests,
+                   the_files_that_belong_to_the_recovered_state_do_not_expire_while_the_key_sleeps);
     tcase_add_test(tests, files_are_kept_until_their_workload_is_applied_again);
     tcase_add_test(tests, a_key_with_local_files_returns_to_its_directory);
     suite_add_tcase(suite, tests);

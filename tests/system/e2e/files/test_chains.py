@@ -80,7 +80,9 @@ def download(cluster, name):
     packed = cluster.get(f"/v1/children/{name.replace('/', '%2F')}/files").body
     plain = subprocess.run(["zstd", "-d"], input=packed, capture_output=True, check=True).stdout
     with tarfile.open(fileobj=io.BytesIO(plain)) as archive:
-        return {each.name: archive.extractfile(each).read() for each in archive if each.isfile()}
+        files = {each.name: archive.extractfile(each).read() for each in archive if each.isfile()}
+    assert files.pop(".brood-state.json") == b"{}\n"
+    return files
 
 
 def test_saves_hold_only_the_changes_and_are_merged_without_the_node(cluster):

@@ -69,7 +69,10 @@ def test_a_removed_service_is_listed_and_can_be_read_until_it_is_purged(cluster)
     owner = holder(cluster, "owner", "operate application:docs")
     reader = holder(cluster, "reader", "read application:docs", "operate application:bank")
     stranger = holder(cluster, "stranger", "deploy application:bank")
-    assert download(cluster, "wiki/ann", headers=owner) == {"page": b"one"}
+    assert download(cluster, "wiki/ann", headers=owner) == {
+        ".brood-state.json": b'{"state": {"visits":3}}\n',
+        "page": b"one",
+    }
     for path, statuses in {
         child_path("wiki/ann") + "/files": (200, 404, 404),
         child_path("wiki/ann") + "/state": (200, 404, 404),
