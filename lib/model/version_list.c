@@ -16,7 +16,7 @@
 #define HAS_STATE 0x20
 #define HAS_ALARM 0x40
 #define IS_CHECKPOINT 0x80
-#define IS_HELD 0x100
+#define HAS_REQUEST 0x100
 #define IS_LOST 0x200
 #define FLAGS_MASK 0x3ff
 
@@ -199,7 +199,7 @@ static unsigned flags_of(const struct version *newer, const struct version *vers
     if (version->state_bytes != 0) flags |= HAS_STATE;
     if (version->alarm_at != 0) flags |= HAS_ALARM;
     if (version->last_checkpoint != 0) flags |= IS_CHECKPOINT;
-    if (version->held_ms != 0) flags |= IS_HELD;
+    if (version->held_ms != 0 || version->replaced_by != 0) flags |= HAS_REQUEST;
     if (version->lost) flags |= IS_LOST;
     return flags;
 }
@@ -228,7 +228,7 @@ static void put_version(GString *packed, const struct version *newer,
     /* The two clocks usually keep their distance. */
     put_step(packed, newer->replaced_at - newer->replaced_ms,
              version->replaced_at - version->replaced_ms);
-    if (flags & IS_HELD) {
+    if (flags & HAS_REQUEST) {
         put_number(packed, version->held_ms);
         put_number(packed, version->replaced_by);
     }
@@ -385,7 +385,7 @@ static struct listed_version get_version(struct reader *reader, const struct ver
     version->replaced_at = get_step(reader, version->saved_at);
     version->replaced_ms =
         version->replaced_at - get_step(reader, newer->replaced_at - newer->replaced_ms);
-    if (flags & IS_HELD) {
+    if (flags & HAS_REQUEST) {
         version->held_ms = get_number(reader);
         version->replaced_by = get_number(reader);
     }

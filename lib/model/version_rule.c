@@ -198,7 +198,8 @@ struct saved_files *versions_without_oldest(const struct saved_files *files,
     return version_list_pack(&list);
 }
 
-bool versions_can_be_held(const struct saved_files *files, const struct version_rule *rule)
+bool versions_can_be_held(const struct saved_files *files, const struct version_rule *rule,
+                          size_t count_max)
 {
     g_auto(version_list_scope) list = version_list_unpack(files);
     g_autofree enum standing *standings = find_standings(&list, rule);
@@ -211,7 +212,7 @@ bool versions_can_be_held(const struct saved_files *files, const struct version_
         const Brood__ChainLink *link = version_list_link(&list, listed->version.content_id);
         if (link != NULL) largest_bytes = MAX(largest_bytes, link->whole_bytes);
     }
-    return list.versions->len <= LIMIT_VERSIONS / 2 &&
+    return list.versions->len <= count_max &&
            count_state_bytes(&list) / 2 <= LIMIT_VERSION_STATE_BYTES &&
            version_list_used_bytes(&list) / 2 <= MAX(rule->files_bytes, largest_bytes);
 }

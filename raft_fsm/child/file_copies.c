@@ -6,11 +6,11 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/trial_data.h"
-#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/versions.h"
 #include <string.h>
 
 #define TEXT_BYTES_MAX 400
@@ -63,7 +63,7 @@ static void assign_copy(const struct state *state, struct child_record *next)
     files->files_id = child_files_id(next);
     files->copy_epoch = next->copy_epoch;
     next->assigned->files = files;
-    next->assigned->saves_release = next->spec->saved ? child_release_label(state, next).number : 0;
+    next->assigned->saves_release = next->spec->saved ? child_checkpoint_release(state, next) : 0;
 }
 
 static bool has_valid_copy(const struct state *state, const struct child_record *next,

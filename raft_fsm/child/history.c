@@ -233,8 +233,9 @@ void restore_plan_child(const struct state *state, const struct child_record *ch
     if (request->has_at && version.replaced_at != 0 && version.replaced_at < request->at)
         MESSAGE_SET(restore, gap_ms,
                     MAX(restore->gap_ms, (int64_t)(request->at - version.replaced_at)));
-    /* A process may have written files that are not saved yet. */
-    bool may_differ = restored.files != NULL || child->assigned->saves_release != 0;
+    /* A process may have files that are not saved yet, or a state that it has yet to hand off. */
+    bool may_differ = restored.files != NULL || child->assigned->saves_release != 0 ||
+                      (child->node != NULL && child_assigned_spec(child)->hands_off);
     if (!may_differ) MESSAGE_SET(restore, unchanged, restore->unchanged + 1);
     else if (child->node != NULL) MESSAGE_SET(restore, waiting, restore->waiting + 1);
     else MESSAGE_SET(restore, restored, restore->restored + 1);
@@ -261,8 +262,15 @@ static void end_wait(struct state *state, struct child_record *next, const struc
         else MESSAGE_SET(restore, restored, restore->restored + 1);
         state->children_index = state->index;
     }
-    if (fault != NULL) next->rare->restore->error = g_strdup(fault->detail);
-    else g_clear_pointer(&next->rare->restore, message_free);
+    Brood__PendingRestore *pending = next->rare->restore;
+    if (fault != NULL) {
+        pending->error = g_strdup(fault->detail);
+    } else if (pending->interrupted_id != 0) { /* this one may have left no other trace */
+        pending->id = pending->interrupted_id;
+        pending->error = g_strdup_printf("another restore of '%s' has taken its place", next->name);
+    } else {
+        g_clear_pointer(&next->rare->restore, message_free);
+    }
 }
 
 static void interrupt_wait(struct state *state, struct child_record *next, const char *why)
@@ -293,6 +301,10 @@ bool restore_review(struct state *state, struct child_record *next)
     struct fault fault;
     if (next->removing) {
         interrupt_wait(state, next, "it was removed");
+    } else if (next->rare->restore->id < state->era.index) {
+        interrupt_wait(state, next, "the cluster was recovered");
+    } else if (saved_files_past(next->files).last_request > next->rare->restore->id) {
+        interrupt_wait(state, next, "a later request has replaced its data");
     } else if (next->node != NULL) {
         if (next->want_down || child_stop_has_begun(next)) return false;
         child_plan_stop(state, next, STOP_FOR(RESTART), "an earlier version is being restored");
@@ -308,24 +320,31 @@ bool restore_review(struct state *state, struct child_record *next)
 
 void restore_begin_child(struct state *state, const char *name, Brood__Restore *restore)
 {
-    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
-    uint32_t waiting = restore->waiting, restored = restore->restored,
-             unchanged = restore->unchanged;
+    const struct child_record *child = sleeper_load(state, name);
     struct fault fault;
-    restore_plan_child(state, child, restore, &fault);
-    bool is_needed = restore->waiting != waiting || restore->restored != restored;
-    bool is_undone = restore->request->has_undo && child_awaits_restore(child) &&
-                     child->rare->restore->id == restore->request->undo;
-    if (!is_needed && !is_undone &&
-        (restore->unchanged == unchanged || !child_awaits_restore(child)))
+    if (child == NULL || child->removing) {
+        fault_set(&fault, FAULT_CONFLICT, "",
+                  "a process of '%s' from before its removal is still stopping", name);
+        count_failure(restore, &fault);
         return;
-    struct child_record *next = child_copy(sleeper_load(state, name));
-    if (child_awaits_restore(next)) interrupt_wait(state, next, "of another restore");
-    g_clear_pointer(&next->rare->restore, message_free);
+    }
+    const Brood__Restore before = *restore;
+    restore_plan_child(state, child, restore, &fault);
+    bool is_needed = restore->waiting + restore->restored != before.waiting + before.restored;
+    bool interrupts =
+        child_awaits_restore(child) && (is_needed || restore->unchanged != before.unchanged ||
+                                        child->rare->restore->id == restore->request->undo);
+    if (!is_needed && !interrupts) return;
+    struct child_record *next = child_copy(child);
     Brood__PendingRestore pending = BROOD__PENDING_RESTORE__INIT;
     pending.id = restore->id;
     pending.version = restore->version;
     pending.abandon_data = restore->request->abandon_data;
+    if (interrupts) {
+        pending.interrupted_id = next->rare->restore->id;
+        interrupt_wait(state, next, "another restore has taken its place");
+    }
+    if (is_needed) g_clear_pointer(&next->rare->restore, message_free);
     if (is_needed && next->node != NULL) next->rare->restore = message_copy(&pending.base);
     else if (is_needed) restore_on_request(state, next, &pending, &fault); /* as it was planned */
     child_store(state, next, NULL);
@@ -342,11 +361,19 @@ bool service_restore_advance(struct state *state, struct key_table *table)
 {
     if (!service_restore_is_due(table)) return false;
     Brood__Restore *restore = table->head->restore;
+    state->children_index = state->index;
+    /* The keys may have run for long since the backup. */
+    if (restore->id < state->era.index) {
+        struct fault fault;
+        fault_set(&fault, FAULT_CONFLICT, "", "the cluster was recovered during the restore");
+        count_failure(restore, &fault);
+        g_clear_pointer(&restore->after, g_free);
+        return true;
+    }
     g_autoptr(GPtrArray) page = state_service_page(state, table->head->workload, restore->after, 1);
     const struct child_record *key = page->len > 0 ? page->pdata[0] : NULL;
     string_set(&restore->after, key != NULL ? key->name : NULL);
     if (key != NULL && !key->removing) restore_begin_child(state, key->name, restore);
     restore->version = 0;
-    state->children_index = state->index;
     return true;
 }

@@ -278,6 +278,7 @@ void removed_data_end_workload(struct state *state, const struct workload *workl
         g_tree_remove(state->keys->crowded, workload->name);
         g_tree_steal(state->keys->tables, workload->name);
         table->head->kind = TABLE(REMOVED_KEYS);
+        g_clear_pointer(&table->head->restore, message_free); /* it must not go on weeks later */
         table->max_state_bytes = 0;
         table->max_running = 0;
     } else {

@@ -184,7 +184,8 @@ struct saved_files *child_replace_version(const struct state *state,
     change.replaced_by = change.replaced_by ?: state->index;
     struct saved_files *files = versions_add(old, child->stored, &change, &rule);
     g_assert(files != NULL); /* it adds no difference */
-    bool fits = versions_can_be_held(files, &rule);
+    /* Requests that cannot be refused leave room for those that can. */
+    bool fits = versions_can_be_held(files, &rule, LIMIT_VERSIONS / (is_held != NULL ? 2 : 4));
     if (is_held != NULL) *is_held = fits;
     change.held_ms = 0;
     if (!fits) saved_files_set(&files, versions_add(old, child->stored, &change, &rule));

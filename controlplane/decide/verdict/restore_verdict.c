@@ -1,5 +1,6 @@
 /* restore_verdict.c — the outcome of a restore, whose id is the index of its request. */
 #include "controlplane/decide/verdict/evaluation.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/versions.h"
 #include <inttypes.h>
@@ -46,6 +47,7 @@ void evaluate_restore(struct evaluation *evaluation)
     else if (child_awaits_restore(child))
         evaluation_find(evaluation, OUTCOME(PENDING), 0, "%s is being stopped: %s", child->name,
                         child->reason);
-    else if (child->desired != BROOD__DESIRED__DESIRED_STOPPED)
+    else if (child->desired != BROOD__DESIRED__DESIRED_STOPPED &&
+             (child->epoch > expected->since || child_wants_to_run(child)))
         evaluate_child(evaluation, child, GOAL_RUNNING);
 }

@@ -711,6 +711,18 @@ START_TEST(a_restore_waits_for_the_final_save_and_keeps_it)
 }
 END_TEST
 
+START_TEST(a_restore_that_still_waits_does_not_overwrite_a_later_upload)
+{
+    save(KEY);
+    save(KEY);
+    DO(restore_versions(KEY, "{'version':1}"));
+    DO(replace_files(state, KEY, ++last_object));
+    end_stop();
+    ck_assert_uint_eq(newest(KEY).content_id, last_object);
+    ck_assert_ptr_nonnull(state_child(state, KEY)->rare->restore->error);
+}
+END_TEST
+
 /* The key ends (_i == 0), is removed (1), or gets another restore (2). */
 START_TEST(the_restore_of_a_service_accounts_for_each_key_that_it_has_stopped)
 {
@@ -951,6 +963,7 @@ Suite *suite_files(void)
         tests, a_machine_that_is_being_removed_is_not_revoked_while_a_key_returns_to_it, 0, 2);
     tcase_add_test(tests, a_replacement_stops_the_process_fences_it_and_keeps_the_last_version);
     tcase_add_test(tests, an_upload_creates_a_sleeping_key_but_overwrites_no_unsaved_files);
+    tcase_add_test(tests, a_restore_that_still_waits_does_not_overwrite_a_later_upload);
     tcase_add_loop_test(tests, a_restore_waits_for_the_final_save_and_keeps_it, 0, 3);
     tcase_add_loop_test(tests, the_restore_of_a_service_accounts_for_each_key_that_it_has_stopped,
                         0, 3);

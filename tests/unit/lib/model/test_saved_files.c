@@ -330,9 +330,9 @@ START_TEST(one_replacement_of_a_full_directory_can_be_held_but_not_two)
     rule.files_bytes = WHOLE_BYTES - 100;
     save_under(&files, NULL, 0, &rule);
     replace_held(&files, &rule);
-    ck_assert(versions_can_be_held(files, &rule));
+    ck_assert(versions_can_be_held(files, &rule, LIMIT_VERSIONS));
     replace_held(&files, &rule);
-    ck_assert(!versions_can_be_held(files, &rule));
+    ck_assert(!versions_can_be_held(files, &rule, LIMIT_VERSIONS));
 }
 END_TEST
 
