@@ -247,8 +247,8 @@ static void check_recovered_start(const struct child_record *child, const struct
         return;
     Brood__FilesVersion newest = saved_files_newest(child->files);
     /* For the end of a trial, or to match the recovered state. A new state may have followed. */
-    bool is_restored = saved_files_past(child->files).last_request != 0 &&
-                       newest.number > last->version->number;
+    bool is_restored =
+        saved_files_past(child->files).last_request != 0 && newest.number > last->version->number;
     if (!is_restored && !descends_from(contents, objects_contents(last->version)))
         world_fail("after the recovery, %s starts on n%u with the contents %" PRIu64
                    ", although the store has %" PRIu64,
