@@ -411,9 +411,9 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     Brood__Command *command =
         brood__command__unpack(NULL, (size_t)header.size, bytes + ENTRY_HEADER_SIZE);
     lease_checks_applied(state, command, result);
+    version_checks_applied(state, command, result);
     state_checks_applied(state, command, result);
     key_checks_applied(state, command);
-    version_checks_applied(state, command, result);
     file_checks_applied(state, command, result);
     state_checks_follow_trials(state);
     rollout_checks_applied(state, command);

@@ -131,6 +131,7 @@ static const char *const names[COVERED_COUNT] = {
     [COVERED_SAVE_COMMITTED] = "save committed",
     [COVERED_SAVE_FENCED] = "save fenced",
     [COVERED_FILES_RESTORED] = "files restored",
+    [COVERED_KEY_BROUGHT_BACK] = "removed key brought back",
     [COVERED_FILES_REPLACED] = "files replaced",
     [COVERED_VERSION_EXPIRED] = "version expired",
     [COVERED_VERSION_RESTORED] = "version restored",

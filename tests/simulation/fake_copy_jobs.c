@@ -198,6 +198,18 @@ struct file_watcher *file_watcher_new(uint64_t inodes_max)
     return NULL;
 }
 
+bool file_watch_is_quiet(struct file_watch *watch)
+{
+    (void)watch;
+    return false;
+}
+
+uint64_t file_index_count(const struct file_index *index)
+{
+    (void)index;
+    return 0;
+}
+
 unsigned file_watcher_count_blind(struct file_watcher *watcher)
 {
     (void)watcher;

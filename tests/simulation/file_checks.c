@@ -446,6 +446,15 @@ static void follow_removal(const Brood__KeyRequest *request)
     promise_of(name)->committed = NULL;
 }
 
+/* A key that is brought back must have its last writes, whereas a new one starts empty. */
+static void follow_creation(const Brood__KeyRequest *request)
+{
+    g_autofree char *name = key_name(request->service, request->key);
+    if (request->kind == BROOD__KEY_REQUEST__KIND__BRING_BACK)
+        coverage_count(COVERED_KEY_BROUGHT_BACK);
+    else abandon(name);
+}
+
 static void count_save(const struct state *state, const Brood__CommitSave *save)
 {
     struct files_owner owner;
@@ -476,6 +485,9 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
     case BROOD__COMMAND__KIND_REPORT: follow_report(state, command->report); break;
     case BROOD__COMMAND__KIND_CHILD_REQUEST:
         if (command->child_request->rebind) abandon(command->child_request->name);
+        break;
+    case BROOD__COMMAND__KIND_KEY_REQUEST:
+        if (is_applied && result->created) follow_creation(command->key_request);
         break;
     case BROOD__COMMAND__KIND_REPLACE_FILES:
         if (!is_applied) break;

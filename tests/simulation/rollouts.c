@@ -395,27 +395,36 @@ static void submit_more(void *data)
     world_in(random_below(RANDOM_WORKLOAD, 2 * GAP), NULL, submit_more, NULL, NULL);
 }
 
-static void request_worker(void *data)
+static void submit_key_request(unsigned key, Brood__KeyRequest__Kind kind, const char *verb)
 {
-    if (world_now() >= rollouts.until) return;
     Brood__Command *command = message_new(&brood__command__descriptor);
     Brood__KeyRequest *request = message_new(&brood__key_request__descriptor);
     command->kind_case = BROOD__COMMAND__KIND_KEY_REQUEST;
     command->key_request = request;
     request->service = g_strdup(SERVICE_ON_DEMAND);
-    request->key = g_strdup_printf("%u", draw(3));
-    static const Brood__KeyRequest__Kind rare[] = {
-        BROOD__KEY_REQUEST__KIND__REMOVE, BROOD__KEY_REQUEST__KIND__REMOVE,
-        BROOD__KEY_REQUEST__KIND__PURGE, BROOD__KEY_REQUEST__KIND__BRING_BACK,
-        BROOD__KEY_REQUEST__KIND__BRING_BACK};
-    unsigned dice = draw(30);
-    if (dice < G_N_ELEMENTS(rare)) request->kind = rare[dice];
-    set_key(command, "%s worker %s",
-            protobuf_c_enum_descriptor_get_value(&brood__key_request__kind__descriptor,
-                                                 (int)request->kind)
-                ->name,
-            request->key);
+    request->key = g_strdup_printf("%u", key);
+    request->kind = kind;
+    set_key(command, "%s worker %s", verb, request->key);
     workload_submit(command, NULL, NULL);
+}
+
+static void bring_back_worker(void *key)
+{
+    if (world_now() < rollouts.until)
+        submit_key_request(GPOINTER_TO_UINT(key), BROOD__KEY_REQUEST__KIND__BRING_BACK,
+                           "bring back");
+}
+
+static void request_worker(void *data)
+{
+    if (world_now() >= rollouts.until) return;
+    unsigned key = draw(3), dice = draw(30);
+    if (dice == 0) submit_key_request(key, BROOD__KEY_REQUEST__KIND__PURGE, "purge");
+    else if (dice <= 3) submit_key_request(key, BROOD__KEY_REQUEST__KIND__REMOVE, "remove");
+    else submit_key_request(key, BROOD__KEY_REQUEST__KIND__WAKE, "wake");
+    if (dice == 1 || dice == 2)
+        world_in(random_below(RANDOM_WORKLOAD, GAP), NULL, bring_back_worker, NULL,
+                 GUINT_TO_POINTER(key));
     world_in(random_below(RANDOM_WORKLOAD, GAP), NULL, request_worker, NULL, data);
 }
 

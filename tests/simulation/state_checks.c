@@ -3,6 +3,7 @@
 #include "raft_fsm/store/keys.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/version_checks.h"
 #include "tests/simulation/world.h"
 #include <string.h>
 
@@ -227,6 +228,7 @@ static bool check_kept(const struct state *state, struct kept *kept)
     bool may_be_recreated = child != NULL && kept->is_from_copy && checks.era > 1;
     if (exists) {
         unsigned stored = parse_version(stored_state_text(child->stored));
+        if (version_checks_is_requested(child->files)) kept->version = stored;
         if (stored < kept->version) follow_discard(state, child, kept);
         /* An alarm may outlast its reply, if a new agent has read that. It then fires again, which
          * callers_unsettled checks. */

@@ -140,6 +140,10 @@ void version_checks_applied(const struct state *state, const Brood__Command *com
     if (result->restore != NULL && result->fault.code == FAULT_NONE)
         g_hash_table_insert(checks.requests, GSIZE_TO_POINTER(result->restore->id),
                             message_copy(&result->restore->request->base));
+    if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST &&
+        command->key_request->kind == BROOD__KEY_REQUEST__KIND__BRING_BACK)
+        g_hash_table_insert(checks.requests, GSIZE_TO_POINTER(state_index(state)),
+                            message_new(&brood__restore_request__descriptor));
     checks.has_recovered |= command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA;
     if (checks.has_recovered) return;
     g_autofree char *after = NULL;

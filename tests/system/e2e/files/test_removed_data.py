@@ -230,3 +230,21 @@ def test_a_removed_key_is_erased_at_its_deadline(cluster):
         lambda: not objects_of(cluster, "wiki/ann") + copies_of(cluster, "wiki/ann"),
     )
     check(cluster, NOT_FOUND, "rollback", "wiki/ann")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+@pytest.mark.parametrize("has_files", [False, True])
+def test_the_copy_of_a_service_has_its_states_and_its_keys_without_data(cluster, has_files):
+    fields = {"command": WIKI["command"], "count": "on_demand", "channel": True}
+    fields |= {"files": "saved"} if has_files else {}
+    cluster.apply([fields | {"name": name} for name in ("wiki", "book")], application="docs")
+    for key in ("ann", "empty"):
+        set_state(cluster, f"wiki/{key}", {"visits": 3})
+    check(cluster, DONE, "child", "state", "rm", "wiki/empty")
+    check(cluster, DONE, "start", "wiki/unused")
+    check(cluster, DONE, "rm", "wiki")
+    says(cluster, DONE, "3 keys copied", "child", "files", "cp", "wiki", "book")
+    copied = keys(cluster, "book")
+    assert copied.keys() == {"ann", "empty", "unused"}
+    assert all(each["asleep"] for each in copied.values())
+    assert state_of(cluster, "book/ann") == {"visits": 3}
