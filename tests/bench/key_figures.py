@@ -1,16 +1,17 @@
 """What a million sleeping keys cost the servers."""
 
 import concurrent.futures
+import io
 import os
 import random
 import re
 import subprocess
+import tarfile
 import time
 
 from tests.bench.bench import HERE, median, memory_kib, named_only, note, process_cpu_ms, report
 from tests.lib.cluster import Cluster
 from tests.lib.harness import free_port, wait_until
-from tests.system.e2e.files.test_versions import archive, put
 
 ROOM = "/v1/services/room"
 FEW = 200
@@ -181,7 +182,10 @@ def restore_figures(bench):
     cluster = Cluster(bench.options, bench.directory(), free_port(), 3, 1)
 
     def upload(number):
-        put(cluster, f"room/user-{number}", "replace", archive({"page": b"%d" % number}))
+        packed = io.BytesIO()
+        with tarfile.open(fileobj=packed, mode="w") as archive:
+            archive.addfile(tarfile.TarInfo(f"page-{number}"))
+        cluster.api("PUT", f"/v1/children/room%2Fuser-{number}/files?replace", packed.getvalue())
 
     def restore(*arguments):
         run(cluster, "child", "files", "restore", "room", *arguments)

@@ -99,7 +99,7 @@ static const struct refusal refusals[] = {
     {"{'children':[{'name':'a','command':['a'],'files':'saved',"
      "'directories':[{'type':'state','path':'a'}]}]}",
      "/children/0/files", "files: local"},
-    {"{'children':[{'name':'a','command':['a'],'saves':{'keep':2}}]}", "/children/0/saves",
+    {"{'children':[{'name':'a','command':['a'],'saves':{'keep_ms':2}}]}", "/children/0/saves",
      "requires 'files: saved'"},
     {"{'children':[{'name':'a','command':['a'],'count':'on_demand',"
      "'saves':{'durable_responses':true}}]}",
