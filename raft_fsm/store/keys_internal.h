@@ -41,6 +41,9 @@ void keys_index_crowded(struct state *state, struct key_table *table);
 const struct child_record *sleeper_load(struct state *state, const char *name);
 /* Turns every child that is asleep into a key record. */
 void sleepers_unload(struct state *state);
+/* Like key_as_child, for a record in the table of a removed workload, whose last spec is `spec`. */
+struct child_record *removed_as_child(const struct key_table *table, const struct spec *spec,
+                                      const struct key_record *key);
 /* The key record of a worker, which is in no table yet. */
 struct key_record *key_of_worker(const struct state *state, const struct child_record *worker);
 /* Stores the key record of a worker whose child record the caller is about to remove. */

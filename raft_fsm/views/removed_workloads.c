@@ -1,7 +1,5 @@
 #include "raft_fsm/views/removed_workloads.h"
-#include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/keys_internal.h"
 #include <string.h>
 
@@ -85,27 +83,6 @@ static const struct key_table *find_children(const struct state *state, const Br
         if (dash == NULL) return NULL;
         *dash = '\0';
     }
-}
-
-static struct child_record *removed_as_child(const struct key_table *table, const struct spec *spec,
-                                             const struct key_record *key)
-{
-    struct child_record *next = child_record_new(key->name, spec_ref(spec));
-    if (key->rare != NULL) child_set_rare(next, message_copy(&key->rare->base));
-    next->generation = next->assigned_generation = 1;
-    next->release = key->release;
-    next->desired = BROOD__DESIRED__DESIRED_STOPPED;
-    next->state = next->reported_state = BROOD__CHILD_STATE__STOPPED;
-    shared_string_set(&next->reason, "it was removed, and its data is kept");
-    next->create_index = key->create_index;
-    next->modify_index = key->modify_index;
-    next->since_ms = next->is_worker ? key->used_ms : table->head->removed_ms;
-    next->stored = stored_state_ref(key_table_stored(table, key));
-    next->previous_node = shared_string_ref(key->node);
-    next->files = saved_files_ref(key->files);
-    child_take_copy(next, key_file_copy(key));
-    if (key->data != NULL) next->rare->data = message_copy(&key->data->base);
-    return next;
 }
 
 struct child_record *state_child_or_removed(const struct state *state, const Brood__Token *token,

@@ -12,7 +12,6 @@ import typing
 from tests.system.pressure.commands import Command
 from tests.system.pressure.loads import Load
 from tests.system.pressure.operations import (
-    BrowseVersions,
     Launch,
     Release,
 )

@@ -43,6 +43,11 @@ EXAMPLES = {
     ),
     "rollback_after_many_commits": (Setting(SITE), operations.Rollback(25)),
     "mistyped_secret_at_night": (Setting(SITE), operations.SetSecret(True, are_asleep=True)),
+    "removals_by_mistake": (
+        Setting(SITE, retention_s=10),
+        operations.RemoveKey(),
+        operations.Prune(20),
+    ),
     "commands_for_sites": (Setting(SITE), *Command.all(SITE)),
     "commands_for_rooms": (Setting(ROOM), *Command.all(ROOM)),
 }

@@ -1005,6 +1005,21 @@ START_TEST(the_description_of_data_on_a_node_names_each_sleeping_key)
 }
 END_TEST
 
+static void add_removal_tests(TCase *tests)
+{
+    tcase_add_loop_test(tests, a_removed_key_can_be_brought_back_until_its_deadline, 0, 2);
+    tcase_add_loop_test(
+        tests, a_key_that_is_created_anew_and_expires_does_not_take_the_removed_one_with_it, 0, 2);
+    tcase_add_loop_test(tests, a_purge_erases_a_key_that_was_removed_alone_or_with_its_service, 0,
+                        4);
+    tcase_add_test(tests, removed_keys_are_limited_like_the_others);
+    tcase_add_loop_test(tests, only_a_purge_deletes_the_state_of_a_removed_workload, 0, SHAPES);
+    tcase_add_loop_test(
+        tests,
+        the_keys_of_a_removed_service_expire_if_its_spec_says_so_but_not_before_a_rollback_ends, 0,
+        2);
+}
+
 Suite *suite_keys(void)
 {
     Suite *suite = suite_create("keys");
@@ -1052,17 +1067,6 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests, a_rollback_discards_the_returning_state_only_on_request, 0, SHAPES);
     tcase_add_loop_test(tests, a_plan_counts_the_keys_and_says_what_becomes_of_the_data, 0, SHAPES);
     tcase_add_test(tests, a_rollback_to_a_shorter_expiry_begins_a_new_period);
-    tcase_add_loop_test(tests, a_removed_key_can_be_brought_back_until_its_deadline, 0, 2);
-    tcase_add_loop_test(
-        tests, a_key_that_is_created_anew_and_expires_does_not_take_the_removed_one_with_it, 0, 2);
-    tcase_add_loop_test(tests, a_purge_erases_a_key_that_was_removed_alone_or_with_its_service, 0,
-                        4);
-    tcase_add_test(tests, removed_keys_are_limited_like_the_others);
-    tcase_add_loop_test(tests, only_a_purge_deletes_the_state_of_a_removed_workload, 0, SHAPES);
-    tcase_add_loop_test(
-        tests,
-        the_keys_of_a_removed_service_expire_if_its_spec_says_so_but_not_before_a_rollback_ends, 0,
-        2);
     tcase_add_loop_test(tests, random_removals_rollbacks_and_timers_keep_the_keys_consistent, 0,
                         seed_count(10));
     tcase_add_loop_test(tests, parameters_last_as_long_as_their_key, 0, 2);
@@ -1073,6 +1077,7 @@ Suite *suite_keys(void)
     tcase_add_test(tests, a_reseal_keeps_dynamic_users);
     tcase_add_loop_test(tests, every_change_of_the_routes_raises_their_index, 0, 5);
     tcase_add_test(tests, the_description_of_data_on_a_node_names_each_sleeping_key);
+    add_removal_tests(tests);
     suite_add_tcase(suite, tests);
     return suite;
 }
