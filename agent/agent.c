@@ -134,6 +134,7 @@ static void record_use(const char *name, void *data)
     struct agent *agent = data;
     idle_record_use(agent->idle, name);
     eviction_record_request(agent->eviction, name);
+    if (exposure_holds_request(agent->exposure, name)) agent_report(name, agent);
 }
 
 static void await_proxy(const char *name, void *data)

@@ -52,11 +52,10 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
             data_watch_has_files(agent->data_watch, status);
     }
     if (saves.complete) states_on_final_save(agent->states, status->name, status->epoch);
-    if (status->ended)
-        MESSAGE_SET(&reported, may_have_served,
-                    manager_may_have_served(agent->manager, status->name));
     reported.replaced_file = (char *)process_watch_replaced_file(agent->process_watch, status);
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
+    if (exposure_holds_request(agent->exposure, status->name))
+        MESSAGE_SET(&reported, is_awaited, true);
     g_autoptr(GPtrArray) texts = g_ptr_array_new_with_free_func(g_free);
     if (assignment != NULL)
         user_report_fill(&reported, assignment->spec, launch_own_user(agent->launch),
@@ -108,6 +107,7 @@ static uint64_t choose_report_wait_ms(struct agent *agent, const Brood__ChildSta
         return SLEEP_REPORT_MS;
     bool starting = status->state == BROOD__CHILD_STATE__STARTING;
     if (!starting && status->state != BROOD__CHILD_STATE__RUNNING) return 0;
+    if (exposure_holds_request(agent->exposure, status->name)) return 0;
     const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
     bool wakes = assignment != NULL && assignment->key != NULL && status->incarnation == 1;
     if (wakes && starting) return WAKING_REPORT_MS;

@@ -41,6 +41,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/clock_rate.c controlplane/decide/clock_rate.h \
 	controlplane/decide/disk_reserve.c controlplane/decide/disk_reserve.h \
 	controlplane/decide/version_expiry.c controlplane/decide/version_expiry.h \
+	controlplane/decide/release_data.c controlplane/decide/release_data.h \
 	controlplane/decide/verdict/restore_verdict.c \
 	controlplane/decide/drain_deadlines.c controlplane/decide/drain_deadlines.h \
 	controlplane/decide/due_times.c controlplane/decide/due_times.h \

@@ -4999,7 +4999,7 @@ components:
         stop_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true, "description": "With DOWN: the process hands off its state first. With UP: the cause of the offered stop."}
         offer_index: {"type": "integer", "format": "int64", "nullable": true, "description": "With UP: identifies a stop that the agent carries out unless the child declines it."}
         stays_awake: {"type": "boolean", "nullable": true, "description": "A rollout watches this worker, so the agent does not put it to sleep."}
-        on_trial: {"type": "boolean", "nullable": true, "description": "What the child stores may yet be discarded, so the servers must learn of its first reply before the caller does. It is not offered to the proxies meanwhile."}
+        on_trial: {"type": "boolean", "nullable": true, "description": "What the child stores may yet be discarded, so the servers must learn of its first reply before the caller does. The proxies hold their requests meanwhile."}
         conflict_state:
           type: "object"
           description: "To be passed to the process once, before any further call."
@@ -5304,7 +5304,7 @@ components:
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook"], "x-default": "none"}
         ended: {"type": "boolean", "x-default": false, "description": "All processes of this epoch are gone. The agent will not restart it, so this finishes the assignment."}
         limit_reached: {"type": "boolean", "x-default": false, "description": "With `ended`: the local restart budget is exhausted; the child may be tried on another node."}
-        may_have_served: {"type": "boolean", "x-default": true, "description": "With `ended`: false if no process of this epoch came far enough to have clients outside its channel."}
+        is_awaited: {"type": "boolean", "x-default": false, "description": "A proxy has a request for the child, which waits until the servers have ended its trial."}
         unkillable: {"type": "boolean", "x-default": false}
         limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "The mechanism that enforces each limit while it runs: \"memory:cgroup1\", \"cpu:cgroup2\", \"pids:none\"."}
         replaced_file: {"type": "string", "description": "A program or library that one of its processes still runs, although the file has been replaced."}
@@ -6748,7 +6748,7 @@ components:
         aborts: {"type": "array", "items": {"type": "string"}, "description": "The rollouts of later releases that are still in progress, and are aborted."}
     Rollout:
       type: "object"
-      required: ["id", "state", "reason", "automatic", "done", "total", "application", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "failed_keys", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases"]
+      required: ["id", "state", "reason", "automatic", "done", "total", "application", "message", "git_sha", "by", "caller", "superseded_by", "rollback_of", "pace", "created_at", "ended_at", "create_index", "modify_index", "failing", "failed_keys", "children", "supersedes", "kind", "release", "awaits_promotion", "halt", "lost_nodes", "unplaced", "promoted", "outcome", "status_text", "killed", "stop_failure", "state_lost", "discard_state", "workloads", "releases", "data"]
       properties:
         id: {"type": "string", "description": "APPLICATION@RELEASE, with its first application; or KIND-INDEX, such as \"restart-1148\", if it is not a release.", "example": "shop@9"}
         state: {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}
@@ -6828,6 +6828,20 @@ components:
         discard_state: {"type": "boolean", "description": "Its children are stopped without a hand-off."}
         workloads: {"type": "array", "items": {"type": "string"}, "description": "The first ten services and children that it changes."}
         releases: {"type": "array", "items": {"$ref": "#/components/schemas/ReleaseLabel"}, "description": "The releases that it carries out, one for each application; at most 10."}
+        data:
+          type: "array"
+          items:
+            type: "object"
+            description: "What has become of the saved files and stored states that one release of a workload has written."
+            required: ["workload", "release", "restored", "undo", "kept", "messages"]
+            properties:
+              workload: {"type": "string"}
+              release: {"type": "integer", "format": "int64"}
+              restored: {"type": "integer", "format": "int64", "description": "The children that had served nobody in that release, and were put back to their data from before it."}
+              undo: {"type": "integer", "format": "int64", "description": "The `undo` of a restore that reverses this."}
+              kept: {"type": "integer", "format": "int64", "description": "The children with earlier data that have run in that release, and keep its writes although it was withdrawn."}
+              messages: {"type": "array", "items": {"type": "string"}, "description": "The same for people, with the commands."}
+          description: "For its own releases, and for those that it or its rollback has withdrawn; at most 10."
     RolloutList:
       type: "object"
       required: ["items", "next_cursor"]

@@ -27,6 +27,7 @@ struct process {
     char *destination;
     uint64_t fence, drain_ms;
     bool owes_withdrawn;
+    bool is_on_trial; /* no request gets a turn */
     uint64_t avoided_until_ms;
 
     struct tunnel_target target;
@@ -288,7 +289,7 @@ static bool has_free_turn(const struct process *process)
 {
     unsigned requests = process->requests.length;
     unsigned taken = requests - MIN(requests, process->awaiting_turn.length + process->turns);
-    return process->turns < TURNS_MIN + taken / REQUESTS_PER_EXTRA_TURN;
+    return !process->is_on_trial && process->turns < TURNS_MIN + taken / REQUESTS_PER_EXTRA_TURN;
 }
 
 static void grant_turns(struct process *process)
@@ -544,7 +545,10 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     struct process *process = g_hash_table_lookup(link->processes, offer->name);
     if (watch == NULL || offer->fence / FENCES_PER_EPOCH != watch->epoch) return;
     if (process != NULL && !process->route.is_withdrawn) {
-        if (process->fence == offer->fence) take_stop(process, offer->stopping);
+        if (process->fence != offer->fence) return;
+        process->is_on_trial = offer->on_trial;
+        take_stop(process, offer->stopping);
+        grant_turns(process);
         return;
     }
     if (process != NULL && process->fence != offer->fence) detach(g_steal_pointer(&process));
@@ -553,6 +557,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     process->target.port = (uint16_t)offer->port;
     process->address = address_parse_mapped(offer->address);
     process->drain_ms = offer->drain_ms;
+    process->is_on_trial = offer->on_trial;
     process->route.is_withdrawn = false;
     if (offer->awaits_commits) process->route.is_durable = true;
     send_withdrawn(process);
@@ -604,6 +609,7 @@ void processes_tick(struct node_link *link)
             continue;
         }
         follow_stop(process);
+        if (process->is_on_trial) grant_turns(process); /* its node may have become unresponsive */
         if (!is_used(process) && now_ms_of(process) >= process->used_ms + process->linger_ms)
             set_busy(process, false);
     }

@@ -168,7 +168,10 @@ export class RolloutsView {
             .filter((child) => isActive(one) && ['starting', 'watching'].includes(child.state))
             .slice(0, in_progress_max);
     redraw(part('steps'), inProgress, () => inProgress.map(stepItem));
-    const record = hasTurnedBack(one) ? recordLines(one.children) : [];
+    const record = [
+      ...(hasTurnedBack(one) ? recordLines(one.children) : []),
+      ...one.data.flatMap((data) => data.messages)
+    ];
     redraw(part('record'), record, () => record.map((line) => element('li', {}, line)));
     const failing = one.detailed ? one.failing : [];
     // The reason repeats that of a failing child; after a failed rollback it says more.

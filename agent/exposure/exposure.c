@@ -68,6 +68,7 @@ struct watch {
     unsigned unconfirmed; /* withdrawals */
     enum { WATCH_SERVING, WATCH_HELD, WATCH_RELEASED } stop;
     bool was_offered;
+    bool is_on_trial; /* according to the offer */
     bool is_busy;
     bool was_busy; /* since the offer, so the proxy may have a confirmed connection */
 };
@@ -92,8 +93,6 @@ static uint16_t open_port(const struct exposure_options *options, const char *na
     const Brood__Assignment *assignment = manager_assignment(manager, name);
     const Brood__ChildStatus *status = manager_status(manager, name);
     if (assignment->workload == NULL || status_is_marked_unready(status)) return 0;
-    /* The servers end a trial once they know that the child is ready, and a worker requested. */
-    if (assignment->on_trial) return 0;
     EACH_REPEATED (const Brood__PortEntry, port, status, ports)
         if (expose_has_port(assignment->spec, port->key)) return (uint16_t)port->value;
     return 0;
@@ -144,7 +143,7 @@ static bool may_offer(const struct watch *watch)
     return link->scope == SCOPE_ALL || g_hash_table_contains(link->workloads, workload);
 }
 
-static void send_offer(struct watch *watch, bool is_stopping)
+static void send_offer(struct watch *watch, bool is_stopping, bool is_on_trial)
 {
     const struct watched_child *child = watch->child;
     const struct manager *manager = watch->link->exposure->options.manager;
@@ -159,10 +158,12 @@ static void send_offer(struct watch *watch, bool is_stopping)
     MESSAGE_SET(&message, awaits_commits, spec_has_durable_responses(spec) || spec->channel);
     MESSAGE_SET(&message, drain_ms, expose_drain_ms(spec));
     MESSAGE_SET(&message, stopping, is_stopping);
+    MESSAGE_SET(&message, on_trial, is_on_trial);
     route_message_send(watch->link->link, &message);
     watch->fence = child->fence;
     watch->stop = is_stopping ? WATCH_HELD : WATCH_SERVING;
     watch->was_offered = true;
+    watch->is_on_trial = is_on_trial;
 }
 
 static void review_watch(struct watch *watch)
@@ -175,9 +176,12 @@ static void review_watch(struct watch *watch)
         watch->unconfirmed += 1;
     }
     if (fence == 0) return;
-    bool is_stopping = manager_delays_stop(watch->link->exposure->options.manager, child->name);
-    if (watch->fence == 0 || is_stopping != (watch->stop != WATCH_SERVING))
-        send_offer(watch, is_stopping);
+    const struct manager *manager = watch->link->exposure->options.manager;
+    bool is_stopping = manager_delays_stop(manager, child->name);
+    bool is_on_trial = manager_assignment(manager, child->name)->on_trial;
+    if (watch->fence == 0 || is_stopping != (watch->stop != WATCH_SERVING) ||
+        is_on_trial != watch->is_on_trial)
+        send_offer(watch, is_stopping, is_on_trial);
 }
 
 void exposure_flush(struct exposed_ports *exposure)
@@ -220,6 +224,16 @@ struct proxied_use exposure_use(const struct exposed_ports *exposure, const char
         if (watch->fence != 0 && watch->stop != WATCH_RELEASED) use.holds_gate = true;
     }
     return use;
+}
+
+bool exposure_holds_request(const struct exposed_ports *exposure, const char *name)
+{
+    const struct watched_child *child =
+        exposure != NULL ? g_hash_table_lookup(exposure->children, name) : NULL;
+    if (child == NULL) return false;
+    EACH_POINTER (const struct watch, watch, child->watches)
+        if (watch->fence != 0 && watch->is_on_trial && watch->is_busy) return true;
+    return false;
 }
 
 /* ------------------------------------------------------------------ watches */

@@ -57,5 +57,7 @@ struct proxied_use {
     bool holds_gate;   /* its planned stop should keep serving for a request in progress */
 };
 struct proxied_use exposure_use(const struct exposed_ports *exposure, const char *name);
+/* Whether a proxy's request waits for the end of the child's trial. Accepts a NULL `exposure`. */
+bool exposure_holds_request(const struct exposed_ports *exposure, const char *name);
 
 #endif

@@ -136,10 +136,9 @@ static void send_to_child(struct message *message, const struct link_frame *fram
     else message->call = channel_call(links->channels, &request, &refusal);
     if (message->call != NULL) {
         eviction_record_request(links->eviction, frame->name);
-        if (frame->kind == FRAME_SEND) {
+        if (frame->kind == FRAME_SEND)
             eviction_protect(links->eviction, frame->name, PROTECTION_MS);
-            states_record_message(links->states, frame->name, frame->epoch);
-        }
+        states_record_message(links->states, frame->name, frame->epoch);
         if (receipt_id != NULL)
             states_begin_call(links->states, &request, message->call, receipt_id);
         return;

@@ -49,7 +49,7 @@ bool states_has_diverged(const struct states *states, const char *name);
 bool states_has_changes(const struct states *states, const char *name);
 /* Whether the child is known to store its state with its replies. */
 bool states_come_with_replies(const struct states *states, const char *name);
-/* Notes that the child has been given a message that needs no reply. */
+/* Notes that the child has been given a message or a call. */
 void states_record_message(struct states *states, const char *name, uint64_t epoch);
 /* Whether any change is uncommitted, or any wait has yet to be called back. Cost: O(children). */
 bool states_are_busy(const struct states *states);

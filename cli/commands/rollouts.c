@@ -125,6 +125,13 @@ static void print_details(const Brood__Rollout *rollout)
     show_rows(&step_columns, rollout->children, rollout->n_children);
     g_autofree char *failures = rollout_failures(rollout);
     if (*failures != '\0') printf("\n%s", failures);
+    if (rollout->n_data > 0) putchar('\n');
+    EACH_REPEATED (const Brood__ReleaseData, data, rollout, data) {
+        EACH_REPEATED (const char, message, data, messages) {
+            g_autofree char *text = text_for_terminal(message);
+            puts(text);
+        }
+    }
 }
 
 static int run_rollouts(const struct invocation *call)

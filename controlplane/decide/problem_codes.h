@@ -77,6 +77,8 @@ ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared
     "set 'shared: true' for the directory")
 ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",
     "fix the cause; the next request for a key tries again")
+ROW(RELEASE_WRITES_KEPT, WARNING, NAME, "Data from a recently withdrawn release remains",
+    "check that the present release can use the data")
 ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
     "delegate the cgroup controller to the node's agent, place the child elsewhere, or remove the "
     "limit")
@@ -91,6 +93,8 @@ ROW(SERVICE_ON_ONE_NODE, INFO, SERVICE, "A service depends on one node",
 ROW(MANUAL_JOB_FAILED, INFO, CHILD, "A job without a schedule has failed", "brood job dismiss {}")
 ROW(DATA_KEPT, INFO, NAME, "A removed workload has left data",
     "apply it again to get the data back, or erase the data with 'brood rm --purge {}'")
+ROW(RELEASE_WRITES_UNDONE, INFO, NAME, "Data was recently put back to before a release",
+    "nothing needs to be done; the release had served nobody there")
 ROW(PROMOTION_AWAITED, INFO, ROLLOUT, "A rollout awaits promotion", "brood rollout ls")
 ROW(ROLLOUT_WAITING, INFO, ROLLOUT, "An operator has paused a rollout", "brood rollout ls")
 

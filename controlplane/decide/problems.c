@@ -1,6 +1,7 @@
 #include "controlplane/decide/problems.h"
 
 #include "controlplane/decide/convergence.h"
+#include "controlplane/decide/release_data.h"
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/message.h"
 #include "lib/base/utc.h"
@@ -9,6 +10,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/planned_stop.h"
@@ -17,6 +19,7 @@
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/stranded_keys.h"
+#include "raft_fsm/store/versions.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/views/application_views.h"
 #include "raft_fsm/views/removed_workloads.h"
@@ -322,8 +325,36 @@ static char *advice_after_failed_rollback(const struct state *state, const struc
                            record->name, good->number, record->name);
 }
 
+/* Repeats what the outcome of the workload's last release has said about data, until the operator
+ * has restored the service. */
+static void evaluate_release_data(const struct workload *record, struct problem_search *search)
+{
+    const struct state *state = search->state;
+    if (!record->wanted->spec->saved && !record->wanted->spec->channel) return;
+    const struct release_entry *entry =
+        application_entry(state_application_of(state, record->name), record->name, RELEASE_NOW);
+    const struct rollout *rollout = entry != NULL ? state_rollout(state, entry->rollout) : NULL;
+    if (rollout == NULL || rollout_is_active(rollout) ||
+        rollout->ended_steady_ms + RECENT_MS < search->now_ms ||
+        !selection_has_rollout(search->selection, rollout) ||
+        !access_rollout(state, search->token, READ, entry->rollout, NULL))
+        return;
+    const Brood__Restore *restore = state_service_restore(state, record->name);
+    if (restore != NULL && restore->id > entry->rollout) return;
+    g_autoptr(GPtrArray) all = rollout_release_data(state, rollout, record->name);
+    g_autoptr(GString) text = g_string_new(NULL);
+    enum problem_code code = PROBLEM_RELEASE_WRITES_UNDONE;
+    EACH_POINTER (const Brood__ReleaseData, data, all) {
+        if (data->kept > 0) code = PROBLEM_RELEASE_WRITES_KEPT;
+        EACH_REPEATED (const char, message, data, messages)
+            g_string_append_printf(text, "%s%s", text->len > 0 ? ". " : "", message);
+    }
+    if (text->len > 0) problem_raise(search->list, code, record->name, "%s", text->str);
+}
+
 static bool evaluate_workload(const struct workload *record, struct problem_search *search)
 {
+    evaluate_release_data(record, search);
     bool is_single = record->wanted->count == COUNT_SINGLE;
     if (!is_single) {
         evaluate_sleepers(record, search);

@@ -1,5 +1,6 @@
 #include "http/api/rollout_view.h"
 
+#include "controlplane/decide/release_data.h"
 #include "controlplane/decide/verdict/verdict.h"
 #include "http/agents/agent_calls.h"
 #include "http/core/response.h"
@@ -46,6 +47,9 @@ Brood__Rollout *rollout_summary(const struct state *state, const struct rollout 
     EACH_POINTER (const struct release, release, releases)
         if (message->n_releases < RELEASES_NAMED)
             MESSAGE_APPEND(message, releases, label_of_release(release));
+    g_autoptr(GPtrArray) all_data = rollout_release_data(state, rollout, NULL);
+    EACH_POINTER (const Brood__ReleaseData, data, all_data)
+        MESSAGE_APPEND(message, data, message_copy(&data->base));
     struct step_progress progress = rollout_count_steps(rollout);
     MESSAGE_SET(message, done, (uint32_t)progress.done);
     MESSAGE_SET(message, total, (uint32_t)progress.total);

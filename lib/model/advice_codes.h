@@ -68,6 +68,9 @@ ROW(ROLL_BACK_FURTHER, "to go further back, choose a release from 'brood history
 ROW(ROLL_BACK_REST, "run 'brood rollback {1}' to roll back the rest, or choose a release from "
                     "'brood history {2}' with --to")
 ROW(ROLL_BACK_OTHERS, "select the other workloads with --only")
+ROW(UNDO_RESTORE, "to undo that, run 'brood child files restore {1} --undo {2}'")
+ROW(RESTORE_BEFORE_RELEASE,
+    "to discard it, run 'brood child files restore {1} --before-release {2}'")
 ROW(DISCARD_ALL_STATES, "to do that, run 'brood rollback {1} --discard-state'")
 
 /* Nodes and servers. */

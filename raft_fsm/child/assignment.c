@@ -322,7 +322,6 @@ static struct child_record *without_node(struct state *state, const struct child
     handoff_apply_end(state, next, status);
     data_apply_end(next, status);
     copy_end_assignment(state, next, status);
-    trial_apply_end(next, status);
     if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
@@ -334,13 +333,12 @@ static struct child_record *without_node(struct state *state, const struct child
 static void unassign_removed(struct state *state, const struct child_record *child,
                              const Brood__ChildStatus *status)
 {
-    if (child->rare->data != NULL || child_owes_handoff(child) || child->rare->trial != NULL ||
+    if (child->rare->data != NULL || child_owes_handoff(child) ||
         child->assigned->saves_release != 0) {
         struct child_record *next = child_copy(child);
         handoff_apply_end(state, next, status);
         data_apply_end(next, status);
         if (child->assigned->saves_release != 0) copy_end_assignment(state, next, status);
-        trial_apply_end(next, status);
         child_store(state, next, NULL);
         child = next;
     }
@@ -499,7 +497,8 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     }
     if (status->incarnation < child->incarnation) return has_result; /* a stale status */
     bool unchanged = is_unchanged(child, status);
-    if (unchanged && !prefetch_has_changes(child, status) &&
+    bool ends_trial = status->is_awaited && child->rare->trial != NULL;
+    if (unchanged && !ends_trial && !prefetch_has_changes(child, status) &&
         g_strcmp0(child->assigned->replaced_file, status->replaced_file) == 0 &&
         g_strcmp0(child->assigned->exceeded_limit, status->exceeded_limit) == 0 &&
         !data_has_changes(child, status) && !data_search_has_changes(child, status) &&
@@ -508,6 +507,7 @@ bool child_apply_status(struct state *state, const char *node, const Brood__Chil
     bool was_killed = record_outcomes(state, child, status);
     struct child_record *next = child_copy(child);
     if (was_killed) record_kill(state, child, next, status);
+    if (ends_trial) trial_keep(next);
     uint32_t failed_exits = child_record_failed_exits(next, child, status);
     enum restart_limit limit = RESTARTS_KEPT;
     copy_status(state, next, status);
@@ -583,10 +583,10 @@ bool child_try_assign(struct state *state, const struct child_record *child, con
     if (!may_assign(state, child, node, session)) return false;
     struct child_record *next = child_copy(child);
     file_adoption_match_state(state, next);
+    trial_review(state, NULL, next);
     adoption_end(state, next);
     child_begin_assignment(state, next, node, state->index);
-    child_make_checkpoint(state, next);
-    trial_begin(state, next);
+    if (child_make_checkpoint(state, next, child->epoch)) trial_begin(state, next);
     child_store(state, next, "assigned");
     return true;
 }

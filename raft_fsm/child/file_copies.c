@@ -5,7 +5,6 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/stop_plan.h"
-#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/fit.h"
@@ -438,7 +437,7 @@ void owner_record_save(struct state *state, const struct files_owner *owner,
         if (settles && next->node != NULL) next->wanted_index = state->index;
         /* No decision depends on the versions, so a save neither wakes watchers nor fails a request
          * with If-Match. */
-        if (settles || trial_review(state, owner->child, next)) child_store(state, next, "state");
+        if (settles) child_store(state, next, "state");
         else state_load_child(state, next);
         return;
     }

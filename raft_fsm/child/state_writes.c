@@ -111,8 +111,6 @@ static void store(struct state *state, const struct child_record *child,
     } else if (is_first) {
         next->wanted_index = state->index; /* Assignment.has_state has changed */
         child_store(state, next, "state_stored");
-    } else if (trial_review(state, child, next)) {
-        child_store(state, next, "state");
     } else {
         /* No decision depends on the state, so a write neither wakes watchers nor fails a request
          * with If-Match. */

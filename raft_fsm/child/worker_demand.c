@@ -3,6 +3,7 @@
 #include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/restarts.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/drift.h"
@@ -76,7 +77,7 @@ bool worker_needs_request(const struct child_record *worker, uint64_t now_ms)
 {
     if (worker->rare->stopped_by_supervisor) return false;
     if (worker->rare->woken_for_trial || worker->state == CHILD(FAILED)) return true;
-    if (worker->rare->trial != NULL && worker->rare->trial->is_unrequested) return true;
+    if (trial_hides_ports(worker)) return true;
     if (worker->rare->woken_for_alarm && worker->rare->awaits_place) return true;
     if (worker_is_sound(worker, now_ms)) return false;
     /* It cannot retire in this state, and is assumed to be wanted when it leaves it. */
@@ -101,7 +102,7 @@ void worker_record_request(struct state *state, struct child_record *next)
 {
     extend_demand(state, next);
     next->rare->woken_for_trial = false;
-    if (next->rare->trial != NULL) next->rare->trial->is_unrequested = false;
+    if (trial_hides_ports(next)) trial_keep(next);
     if (next->rare->woken_for_alarm && next->rare->awaits_place)
         next->rare->woken_index = state->index; /* it joins the end of the other queue */
     next->rare->woken_for_alarm = false;

@@ -2,6 +2,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/saved_files.h"
 #include "raft_fsm/child/history.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -68,6 +69,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
     GPtrArray *services = g_ptr_array_new();
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         if (table->head->sweep_after != NULL || service_restore_is_due(table) ||
+            sleeper_trial_is_due(state, table->head->workload) ||
             due_alarm(state, table, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
             is_deletion_old(table, steady_ms) || due_found_keys(state, table) != NULL ||
@@ -172,10 +174,16 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
                         struct apply_result *result)
 {
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
-    static const key_timer timers[] = {
-        service_restore_advance, wake_for_alarm,     advance_queue,        expire_key,
-        drop_receipts,           forget_deleted_key, free_discarded_state, offer_found_key,
-        erase_removed_key};
+    static const key_timer timers[] = {sleeper_trial_advance,
+                                       service_restore_advance,
+                                       wake_for_alarm,
+                                       advance_queue,
+                                       expire_key,
+                                       drop_receipts,
+                                       forget_deleted_key,
+                                       free_discarded_state,
+                                       offer_found_key,
+                                       erase_removed_key};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */
     for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {

@@ -33,7 +33,8 @@ static bool check_release(const struct state *state, const struct workload *work
     if (application != NULL && number > application_newest(application)->number)
         return fault_set(fault, FAULT_NOT_FOUND, "/before_release", "'%s' has no release %" PRIu64,
                          name, number);
-    uint64_t first = workload_checkpoint_release(state, workload, number);
+    const struct release_entry *entry = workload_checkpoint_entry(state, workload, number);
+    uint64_t first = entry != NULL ? entry->release : 0;
     if (first == 0 || first == number) return true;
     return fault_set(fault, FAULT_CONFLICT, "/before_release",
                      "release %" PRIu64 " has not changed '%s', which had the spec of release "

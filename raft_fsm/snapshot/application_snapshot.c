@@ -29,6 +29,9 @@ static void append_entry(GByteArray *bytes, const struct application *applicatio
     message.changed = entry->changed;
     message.moved = entry->moved;
     message.was_stopped = entry->was_stopped;
+    message.new_secrets = entry->new_secrets;
+    message.kept = entry->kept;
+    message.restored = entry->restored;
     snapshot_append_as(bytes, BROOD__SNAPSHOT_RECORD__KIND_RELEASE_ENTRY, &message);
 }
 
@@ -117,6 +120,9 @@ const char *release_entry_restore(struct state *state, const Brood__SnapshotRele
                                   .job = (uint8_t)message->job,
                                   .changed = message->changed,
                                   .moved = message->moved,
+                                  .new_secrets = message->new_secrets,
+                                  .kept = message->kept,
+                                  .restored = message->restored,
                                   .was_stopped = message->was_stopped};
     application_put_entry(state, application, &entry);
     return NULL;

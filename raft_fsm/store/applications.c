@@ -505,6 +505,13 @@ struct application *application_edit(struct state *state, const char *name)
     return copy;
 }
 
+struct release_entry *application_edit_entry(struct state *state, const char *application,
+                                             const char *workload, uint64_t number)
+{
+    return (struct release_entry *)application_entry(application_edit(state, application), workload,
+                                                     number);
+}
+
 struct release *release_edit(struct state *state, const struct release *release)
 {
     uint64_t number = release->number;

@@ -43,9 +43,13 @@ struct release_entry {
     /* 0: the workload already existed when it entered this history. If it was moved here, its spec
      * names its former application. */
     uint32_t release;
+    /* Of the children that got a checkpoint in it, those that have not been put back; and the
+     * children whose data the end of a trial has changed (child/trial_data.h). */
+    uint32_t kept, restored;
     uint8_t job;      /* JOB_RESULT; without `changed`, it ran in an earlier release */
     bool changed;     /* false: the release only lists the workload */
     bool moved;       /* to another application; with a revision, from another */
+    bool new_secrets; /* it gives the workload other values of secrets */
     bool was_stopped; /* for a removal: the workload returns stopped */
 };
 

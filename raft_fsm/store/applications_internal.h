@@ -21,6 +21,9 @@ void application_unref(struct application *application);
 /* Returns the stored application for editing, or NULL if there is none. Invalidates earlier
  * pointers into it, unless they come from an edit in the same command. */
 struct application *application_edit(struct state *state, const char *name);
+/* Likewise application_entry. */
+struct release_entry *application_edit_entry(struct state *state, const char *application,
+                                             const char *workload, uint64_t number);
 /* Deletes the record, if there is one. */
 void application_drop(struct state *state, const char *name);
 /* Appends a copy of the release to its application, which is created if necessary, and returns

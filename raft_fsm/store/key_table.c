@@ -98,9 +98,16 @@ static int compare_postponed_alarms(const char *a, const char *b)
     return compare_unsigned(left, right) ?: strcmp(a, b);
 }
 
+static int compare_trials(const char *a, const char *b)
+{
+    const Brood__Trial *left = record_of(a)->rare->trial, *right = record_of(b)->rare->trial;
+    return compare_unsigned(left->rollout, right->rollout) ?: strcmp(a, b);
+}
+
 static struct name_set *index_new(enum key_index index)
 {
     switch (index) {
+    case KEYS_ON_TRIAL: return name_set_new_ordered(compare_trials);
     case KEYS_WITH_ALARM: return name_set_new_ordered(compare_alarms);
     case KEYS_WITH_POSTPONED_ALARM: return name_set_new_ordered(compare_postponed_alarms);
     default: return name_set_new_ordered(compare_uses);

@@ -61,7 +61,7 @@ enum key_index {
     KEYS_HEALTHY,         /* they have run, and their last run did not fail */
     KEYS_FAILING,         /* it failed, had a crash or an incident, or had to be killed */
     KEYS_WITH_FILE_ERROR, /* their files could not be saved or restored */
-    KEYS_ON_TRIAL,        /* see ChildRare.trial */
+    KEYS_ON_TRIAL,        /* see ChildRare.trial; in the order of their rollouts */
     KEYS_WITH_RECEIPTS,
     KEYS_WITHOUT_ALARM,
     KEYS_WITH_ALARM,           /* in the order of wake_at_ms */

@@ -27,6 +27,7 @@ struct part {
     bool is_supervisor, changes_supervisor;
     bool is_release; /* even if it leaves the supervisor as it is */
     bool repeats;    /* it alters no spec, count or policy */
+    uint32_t lowest_number;
 };
 
 static void part_free(void *data)
@@ -73,7 +74,14 @@ static void parts_add_workload(const struct state *state, GTree *parts, struct r
                                            application_name(entry.name, spec)) != 0;
     parts_add(parts, &entry, spec, repeats);
     struct release_entry departure = {.name = entry.name, .changed = true, .moved = true};
-    if (entry.moved) parts_add(parts, &departure, stored, false);
+    if (!entry.moved) return;
+    parts_add(parts, &departure, stored, false);
+    if (!stored->saved && !stored->channel) return;
+    /* The checkpoints of its children are known by numbers, so those must not repeat. */
+    struct part *part = part_named(parts, application_name(entry.name, spec), false);
+    const struct release *newest =
+        application_newest(state_application(state, application_name(entry.name, stored)));
+    part->lowest_number = MAX(part->lowest_number, (newest != NULL ? newest->number : 1) + 1);
 }
 
 /* A new supervisor must not inherit the history of a removed workload that had its name. */
@@ -97,7 +105,7 @@ static struct application *add_release(struct state *state, const struct part *p
 {
     const struct application *application = state_application(state, part->application);
     model.application = part->application;
-    model.number = next_number(state, part->application);
+    model.number = MAX(next_number(state, part->application), part->lowest_number);
     model.changes_supervisor = part->changes_supervisor;
     const struct release *previous = application_newest(application);
     if (keeps_commit && previous != NULL) model.git_sha = previous->git_sha;
@@ -190,6 +198,10 @@ static void record_entry(struct state *state, struct application *application,
     const struct release_entry *last = application_entry(application, entry.name, RELEASE_NOW);
     const struct spec *spec = entry_spec(&entry);
     bool repeats = last != NULL && spec_equal(entry_spec(last), spec);
+    /* The values of a release that has not succeeded are discarded. */
+    const struct release *tried =
+        last != NULL && last->new_secrets ? application_release(application, last->release) : NULL;
+    entry.new_secrets |= tried != NULL && tried->status != RELEASE_STATUS(SUCCEEDED);
     entry.release = release->number;
     entry.rollout = release->rollout;
     entry.git_sha = keeps_commit && last != NULL ? last->git_sha : release->git_sha;
@@ -348,6 +360,7 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
         struct release_entry entry = {.name = change->name,
                                       .revision = change->to,
                                       .changed = alters_workload(state, change),
+                                      .new_secrets = change->tries_secrets,
                                       .job = change->repeats_job ? JOB_RESULT(NOT_RUN)
                                                                  : JOB_RESULT(NO_JOB),
                                       .was_stopped = change->to == NULL && change->was_stopped};
@@ -393,7 +406,8 @@ void releases_record_put(struct state *state, const char *name, struct revision 
     model.caller = state->caller != NULL ? state->caller->name : NULL;
     g_autoptr(GTree) parts = g_tree_new_full(compare_keys, NULL, NULL, part_free);
     struct release_entry entry = {.name = (char *)name, .revision = revision, .changed = true};
-    parts_add_workload(state, parts, entry, spec_equal(workload->wanted->spec, spec));
+    entry.new_secrets = spec_equal(workload->wanted->spec, spec);
+    parts_add_workload(state, parts, entry, entry.new_secrets);
     record_parts(state, parts, &model, false);
     /* No rollout will expire, and take the history that the child leaves behind with it. */
     if (!application_is_named(workload->wanted->spec->application) &&

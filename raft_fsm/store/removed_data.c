@@ -117,17 +117,14 @@ void removed_data_keep(struct state *state, const struct workload *workload,
         return;
     }
     bool may_hand_off = child->node != NULL && child_assigned_spec(child)->hands_off;
-    bool had_state = child->rare->trial != NULL && child->rare->trial->stored != NULL;
-    bool keeps_state = child->stored != NULL || may_hand_off || had_state;
+    bool keeps_state = child->stored != NULL || may_hand_off;
     if (!keeps_state && !has_files_to_keep(child)) return;
     struct key_record *record = key_record_new(child->name);
     if (keeps_state) record->create_index = child->create_index;
     record->stored = stored_state_ref(child->stored);
     if (has_files_to_keep(child)) copy_files_of_child(record, child);
-    if (child->rare->trial != NULL) {
+    if (child->rare->trial != NULL)
         key_edit_rare(record)->trial = message_copy(&child->rare->trial->base);
-        record->rare->trial->spec = 0; /* whichever spec returns, it gets the earlier data */
-    }
     const struct spec *spec = workload->wanted->spec;
     Brood__KeyTable head = BROOD__KEY_TABLE__INIT;
     head.workload = (char *)workload->name;
@@ -327,8 +324,7 @@ void workload_discard_idle_states(struct state *state, const struct workload *wo
     for (const char *name; (name = name_cursor_next(&names)) != NULL;) {
         struct key_record *record = key_copy(key_of_name(name));
         key_discard_state(state, record, state->index);
-        if (record->rare != NULL && record->rare->trial != NULL)
-            g_clear_pointer(&record->rare->trial->stored, message_free);
+        if (record->rare != NULL) g_clear_pointer(&record->rare->trial, message_free);
         record->create_index = 0; /* a process that is still stopping cannot store it again */
         key_table_put(table, record);
     }
@@ -363,7 +359,7 @@ bool removed_table_has_data(const struct key_table *table)
     struct name_cursor names = name_set_after(table->keys, NULL);
     for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
         if (stored_state_has_data(key->stored) || saved_files_has_versions(key->files) ||
-            key_has_unsaved_files(key) || (key->rare != NULL && key->rare->trial != NULL))
+            key_has_unsaved_files(key))
             return true;
     return false;
 }

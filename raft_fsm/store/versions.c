@@ -1,5 +1,5 @@
 #include "raft_fsm/store/versions.h"
-#include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/applications_internal.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/rollouts.h"
@@ -103,6 +103,7 @@ struct version_rule child_version_rule(const struct state *state, const struct c
     struct version_rule rule = rule_of(state, state_workload_of(state, child));
     rule.pinned = child_awaits_restore(child) ? child->rare->restore->version
                                               : child_backup_version(state, child);
+    if (rule.pinned == 0 && child->rare->trial != NULL) rule.pinned = child->rare->trial->version;
     return rule;
 }
 
@@ -120,41 +121,60 @@ struct version_rule owner_version_rule(const struct state *state, const struct f
 
 /* ----------------------------------------------------------------- releases */
 
-/* The first of the consecutive entries that have the spec of the one at `at`. */
-static uint64_t first_release_with_spec(const GPtrArray *entries, guint at)
+/* The first of the consecutive entries that have the spec and the secrets of the one at `at`. */
+static const struct release_entry *first_entry_like(const GPtrArray *entries, guint at)
 {
-    const struct spec *spec = entry_spec(entries->pdata[at]);
-    while (at + 1 < entries->len && spec_equal(entry_spec(entries->pdata[at + 1]), spec))
-        at++;
-    return ((const struct release_entry *)entries->pdata[at])->release;
+    const struct release_entry *entry = entries->pdata[at];
+    while (!entry->new_secrets && at + 1 < entries->len &&
+           spec_equal(entry_spec(entries->pdata[at + 1]), entry_spec(entry)))
+        entry = entries->pdata[++at];
+    return entry;
 }
 
-uint64_t workload_checkpoint_release(const struct state *state, const struct workload *workload,
-                                     uint64_t number)
+const struct release_entry *workload_checkpoint_entry(const struct state *state,
+                                                      const struct workload *workload,
+                                                      uint64_t number)
 {
     const struct application *application =
         state_application(state, application_name(workload->name, workload->wanted->spec));
-    if (application == NULL) return 0;
+    if (application == NULL) return NULL;
     g_autoptr(GPtrArray) entries = workload_entries(application, workload->name);
     for (guint at = 0; at < entries->len; at++)
         if (((const struct release_entry *)entries->pdata[at])->release <= number)
-            return first_release_with_spec(entries, at);
-    return 0;
+            return first_entry_like(entries, at);
+    return NULL;
+}
+
+const struct release_entry *child_checkpoint_entry(const struct state *state,
+                                                   const struct child_record *child)
+{
+    const struct workload *workload = state_workload_of(state, child);
+    if (workload == NULL) return NULL;
+    const struct release_entry *entry =
+        workload_checkpoint_entry(state, workload, child_release_label(state, child).number);
+    return entry != NULL && entry->release != 0 ? entry : NULL;
 }
 
 uint64_t child_checkpoint_release(const struct state *state, const struct child_record *child)
 {
-    const struct workload *workload = state_workload_of(state, child);
-    uint64_t label = child_release_label(state, child).number;
-    return (workload != NULL ? workload_checkpoint_release(state, workload, label) : 0) ?: label;
+    const struct release_entry *entry = child_checkpoint_entry(state, child);
+    return entry != NULL ? entry->release : child_release_label(state, child).number;
 }
 
-void child_make_checkpoint(struct state *state, struct child_record *next)
+bool child_make_checkpoint(struct state *state, struct child_record *next, uint64_t last_epoch)
 {
-    if (saved_files_count(next->files) == 0) return;
+    if (saved_files_count(next->files) == 0) return true;
+    const struct release_entry *entry = child_checkpoint_entry(state, next);
+    bool is_first = entry != NULL && last_epoch < entry->rollout;
     uint64_t release = child_checkpoint_release(state, next);
-    if (!saved_files_ran_release(next->files, release))
-        saved_files_set(&next->files, versions_checkpoint(next->files, release));
+    /* Data can be older than their workload's history, whose numbers then begin again. */
+    if (!is_first && saved_files_ran_release(next->files, release)) return false;
+    saved_files_set(&next->files, versions_checkpoint(next->files, release));
+    if (entry == NULL) return true;
+    const struct workload *workload = state_workload_of(state, next);
+    const char *application = application_name(workload->name, workload->wanted->spec);
+    application_edit_entry(state, application, workload->name, release)->kept += 1;
+    return true;
 }
 
 /* ------------------------------------------------------------------ changes */

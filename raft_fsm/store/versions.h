@@ -4,6 +4,7 @@
 #define BROOD_RAFT_FSM_STORE_VERSIONS_H
 
 #include "lib/model/version_rule.h"
+#include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/workloads.h"
 
@@ -22,11 +23,15 @@ bool child_has_backup_state(const struct state *state, const struct child_record
 uint64_t child_backup_version(const struct state *state, const struct child_record *child);
 
 /* The release for which the child's next process gets a checkpoint: the one that has given it its
- * spec. A later release that only lists the same spec does not count. */
+ * spec and its secrets. A later release that only lists them does not count. */
 uint64_t child_checkpoint_release(const struct state *state, const struct child_record *child);
-/* The same for what the workload had as of the release `number`; 0 if that is not known. */
-uint64_t workload_checkpoint_release(const struct state *state, const struct workload *workload,
-                                     uint64_t number);
+/* The workload's entry in that release, borrowed; NULL if it is not recorded. */
+const struct release_entry *child_checkpoint_entry(const struct state *state,
+                                                   const struct child_record *child);
+/* The same for what the workload had as of the release `number`, or RELEASE_NOW. */
+const struct release_entry *workload_checkpoint_entry(const struct state *state,
+                                                      const struct workload *workload,
+                                                      uint64_t number);
 /* The last restore of all keys of the service, borrowed; or NULL. */
 const Brood__Restore *state_service_restore(const struct state *state, const char *service);
 /* Whether it has yet to examine some keys, or waits for some. Accepts NULL. */
@@ -56,7 +61,8 @@ void child_overwrite_state(struct state *state, struct child_record *next, const
 /* The key's list once the request at `index` has discarded its state; for saved_files_unref. */
 struct saved_files *versions_after_discard(const struct state *state, const struct key_record *key,
                                            uint64_t index);
-/* It has just been assigned. Makes its data a checkpoint, if its release has not had them yet. */
-void child_make_checkpoint(struct state *state, struct child_record *next);
+/* It has just been assigned, after `last_epoch`. Makes its data a checkpoint, if its release has
+ * not had them yet. Returns false if the release may have written to them already. */
+bool child_make_checkpoint(struct state *state, struct child_record *next, uint64_t last_epoch);
 
 #endif

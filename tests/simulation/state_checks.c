@@ -1,6 +1,7 @@
 #include "tests/simulation/state_checks.h"
 #include "lib/model/saved_files.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/version_checks.h"
@@ -78,8 +79,29 @@ static unsigned parse_version(const char *text)
 
 /* ---- trials */
 
+/* A child that has ended its assignment on trial must not keep the state of a release that is
+ * rolled back, unless an operator has replaced that state. */
+static void check_return(const struct state *state, const char *name, struct trial_start *start)
+{
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    bool was_waiting = start->is_waiting;
+    start->is_waiting = false;
+    if (child == NULL || child->removing || child->create_index > start->index) return;
+    if (child->rare->trial != NULL && child->rare->trial->index == start->index) {
+        start->is_waiting = child->node == NULL;
+        return;
+    }
+    const struct rollout *rollout = state_rollout(state, start->rollout);
+    if (was_waiting && rollout != NULL && rollout_rollback(state, rollout) != NULL &&
+        saved_files_current(child->files).origin == ORIGIN(SAVE) &&
+        parse_version(stored_state_text(child->stored)) != start->version)
+        world_fail("%s keeps the state of a release that has served nobody", name);
+}
+
 void state_checks_follow_trials(const struct state *state)
 {
+    EACH_HASH_KEY (const char, name, checks.trials)
+        check_return(state, name, g_hash_table_lookup(checks.trials, name));
     EACH_CHILD (child, walk_children(state, NULL)) {
         if (child->node == NULL) continue;
         const struct trial_start *known = g_hash_table_lookup(checks.trials, child->name);
@@ -87,6 +109,7 @@ void state_checks_follow_trials(const struct state *state)
             g_hash_table_remove(checks.trials, child->name);
         } else if (known == NULL || known->index != child->rare->trial->index) {
             struct trial_start start = {.index = child->rare->trial->index,
+                                        .rollout = child->rare->trial->rollout,
                                         .version = parse_version(stored_state_text(child->stored)),
                                         .files = saved_files_newest(child->files)};
             g_hash_table_insert(checks.trials, g_strdup(child->name),

@@ -6,7 +6,7 @@
  *
  *   - A committed version stays until a descendant replaces it, or its name is removed.
  *     The exception is a trial that ends before it has served a caller: the name may then return to
- *     exactly what the trial has found.
+ *     exactly what the trial has found, and must do so if the release is rolled back.
  *   - Only the current epoch of a name commits.
  *   - No addition is committed twice, and no call that was reported as having no effect.
  *   - A reply shows a committed version, which is at least as new as the call.
@@ -43,10 +43,11 @@ struct state_version {
 
 /* What a name had when its trial began (raft_fsm/child/trial_data.h). */
 struct trial_start {
-    uint64_t index;
+    uint64_t index, rollout;
     unsigned version;
     Brood__FilesVersion files;
     bool has_replied; /* since then */
+    bool is_waiting;  /* it is still on trial, and has no node */
 };
 
 void state_checks_open(void);

@@ -229,13 +229,6 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
     return child != NULL && child->state != CHILD_DISOWNED ? child->status : NULL;
 }
 
-bool manager_may_have_served(const struct manager *manager, const char *name)
-{
-    const struct child *child = g_tree_lookup(manager->children, name);
-    return child == NULL || child->assignment == NULL ||
-           child_may_have_served(child, manager->now_ms);
-}
-
 struct manager_watched manager_watched(const struct manager *manager, const char *name)
 {
     const struct child *child = g_tree_lookup(manager->children, name);

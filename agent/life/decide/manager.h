@@ -161,8 +161,6 @@ bool manager_admits_calls(const struct manager *manager, const char *name);
 bool manager_lets_calls_finish(const struct manager *manager, const char *name);
 /* Whether a planned stop of the child has begun, but may not have closed its gate yet. */
 bool manager_delays_stop(const struct manager *manager, const char *name);
-/* Whether any process of the child's epoch can have had clients outside its channel. */
-bool manager_may_have_served(const struct manager *manager, const char *name);
 /* Since when the worker has been unused; UINT64_MAX if it is in use or may not sleep now. */
 uint64_t manager_unused_since_ms(const struct manager *manager, const char *name, uint64_t now_ms);
 /* Whether an idle stop of the worker has begun, and has not been cancelled. */

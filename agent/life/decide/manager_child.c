@@ -15,9 +15,6 @@
 #include <stdarg.h>
 #include <string.h>
 
-/* A process that ends sooner is assumed not to have got beyond its start-up. */
-#define START_UP_MS 2000
-
 /* A replica in a crash loop must stay up for a while before it counts as ready. Otherwise each of
  * its attempts would free the availability budget, and let a healthy peer be stopped. */
 #define LOOP_CRASHES 2
@@ -308,7 +305,6 @@ void child_begin_epoch(struct child *child, Brood__Assignment *assignment, uint3
     MESSAGE_SET(status, incarnation, incarnation);
     child->live_epoch = assignment->epoch;
     child->live_incarnation = incarnation;
-    child->may_have_served = incarnation > 0;
     child->unrecorded = false;
     child->delay_began_ms = 0;
     child->stop_by_ms = NO_DEADLINE;
@@ -433,29 +429,9 @@ void child_record_limit(struct child *child)
                   times, limit->within_ms / (seconds ? 1000 : 1), seconds ? "s" : "ms", last);
 }
 
-/* Whether the latest process can have served clients of which the agent knows nothing. */
-static bool was_reachable(const struct child *child, uint64_t now_ms)
-{
-    const Brood__ChildSpec *spec = child->assignment->spec;
-    if (!child->executed) return false;
-    if (spec_has_fixed_port(spec)) return true; /* its clients do not wait for discovery */
-    if (child->was_running && (spec->n_ports > 0 || child_checks_readiness(child))) return true;
-    if (spec->channel || (child->assignment->key != NULL && !child->was_running)) return false;
-    /* It may work without a declared port, or although its readiness check is wrong. */
-    uint64_t ended_ms = child->ended_ms != 0 ? child->ended_ms : now_ms;
-    return child->state == CHILD_COMPLETED || ended_ms >= child->started_ms + START_UP_MS;
-}
-
-bool child_may_have_served(const struct child *child, uint64_t now_ms)
-{
-    return child->may_have_served ||
-           (child->status->incarnation > 0 && was_reachable(child, now_ms));
-}
-
 void child_begin(struct child *child, uint64_t now_ms)
 {
     g_assert(child->assignment != NULL && child->state == CHILD_STARTING);
-    child->may_have_served = child_may_have_served(child, now_ms);
     Brood__ChildStatus *status = child->status;
     MESSAGE_SET(status, incarnation, status->incarnation + 1);
     child->live_epoch = child->assignment->epoch;
@@ -753,7 +729,6 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
     child->state = state_of_record(status);
     child->failure = status->failure;
     child->conflict = status->conflict != NULL;
-    child->may_have_served = true; /* the previous agent has not recorded that */
     child->had_been_up = same_boot;
     child->had_ended = record->has_retry_ms;
     if (status->reason != NULL && (status->ended || status->restart_at != 0))

@@ -72,7 +72,6 @@ struct child {
     bool conflict;                       /* replaced: its state is requested, then it is killed */
     Brood__RestartWindow *window;        /* its restarts in this epoch, or NULL */
     bool was_running;                    /* its process has reached CHILD_RUNNING */
-    bool may_have_served;                /* by an earlier process of this epoch */
     bool awaits_signal;                  /* of its reload, which the warden has yet to send */
     bool watched;                        /* it had checks at the last transition */
     uint64_t passed_ms;                  /* when it passed its readiness check; 0: not yet */
@@ -165,8 +164,6 @@ void child_begin(struct child *child, uint64_t now_ms);
 /* Undoes child_begin when no process was started. An incarnation that is reported but not recorded
  * would make the next agent's reports look stale. */
 void child_undo_begin(struct child *child);
-/* See manager_may_have_served. */
-bool child_may_have_served(const struct child *child, uint64_t now_ms);
 /* Updates the status to match the state that the child has just entered. */
 void child_show(struct child *child, uint64_t now_ms, uint64_t wall_ms);
 /* Adds the readiness check's error to the reason. Returns false if the status is unchanged. */

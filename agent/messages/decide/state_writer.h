@@ -72,7 +72,7 @@ const char *state_writer_restart_reason(const struct state_writer *writer, bool 
 void state_writer_begin_trial(struct state_writer *writer, bool has_files);
 /* The servers have ended the trial by themselves. */
 void state_writer_end_trial(struct state_writer *writer);
-/* The child has been given a message; state_writer_take_lines notes replies and calls by itself.
+/* The child has been given a message or a call; state_writer_take_lines notes what it sends.
  * Returns whether there is now more to write. */
 bool state_writer_record_service(struct state_writer *writer, uint64_t now_ms);
 /* Whether the servers have yet to learn of such a use. */

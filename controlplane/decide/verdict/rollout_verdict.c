@@ -1,7 +1,9 @@
 /* rollout_verdict.c — the verdict on a rollout. */
+#include "controlplane/decide/release_data.h"
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/model/advice.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
@@ -209,6 +211,22 @@ static void warn_of_kept_secrets(struct evaluation *evaluation, const struct rol
     evaluation_warn(evaluation, "%s", advice);
 }
 
+/* Whether some of its sleeping keys may yet be put back, which the outcome has to count. */
+static bool awaits_sleepers(const struct state *state, const struct rollout *rollout)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (sleeper_trial_is_due(state, change->name)) return true;
+    return false;
+}
+
+static void warn_of_data(struct evaluation *evaluation, const struct rollout *rollout)
+{
+    g_autoptr(GPtrArray) all = rollout_release_data(evaluation->state, rollout, NULL);
+    EACH_POINTER (const Brood__ReleaseData, data, all)
+        EACH_REPEATED (const char, message, data, messages)
+            evaluation_warn(evaluation, "%s", message);
+}
+
 void evaluate_rollout(struct evaluation *evaluation)
 {
     const struct state *state = evaluation->state;
@@ -224,6 +242,12 @@ void evaluate_rollout(struct evaluation *evaluation)
     Brood__Verdict__Outcome outcome = rollout_outcome(state, rollout);
     if (outcome == OUTCOME(ROLLED_BACK) && expected->goal == GOAL_ROLLED_BACK)
         outcome = outcome_of_stops(last->head);
+    if (!rollout_is_active(last) && awaits_sleepers(state, last)) {
+        evaluation_find(evaluation, OUTCOME(PENDING), 0,
+                        "the data of sleeping keys is being settled");
+        verdict->bounded = true;
+        return;
+    }
     /* A repeated apply has stopped nothing. */
     bool is_repeated = head->kind != ROLLOUT_KIND(RESTART) && head->modify_index < expected->since;
     if (outcome_is_reached(outcome) && is_repeated)
@@ -240,6 +264,8 @@ void evaluate_rollout(struct evaluation *evaluation)
         evaluation_note(evaluation, "the state of %s was lost", state_lost);
     if (outcome == OUTCOME(NOT_TRIED)) evaluation_warn(evaluation, "%s", detail);
     if (outcome != OUTCOME(PENDING)) warn_of_kept_secrets(evaluation, last);
+    if (is_visible && outcome != OUTCOME(PENDING) && !is_repeated)
+        warn_of_data(evaluation, rollout);
     if (is_visible && head->killed != NULL && only_warns_of_kill(head) && !is_repeated)
         evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
     if (is_visible && head->stop_failure != NULL && !is_repeated)

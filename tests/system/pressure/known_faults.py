@@ -155,12 +155,6 @@ def computation_is_ended_as_idle(setting, load):
 # ---------------------------------------------------------------- data and releases
 
 
-@known_fault({RETENTION}, "has lost", Setting(SITE), Release("damage"))
-def rolled_back_release_leaves_users_damaged(setting, release):
-    """A key that was ready counts as having served, so its files are not put back."""
-    return setting.kind == SITE and release.defect == "damage"
-
-
 @known_fault({TRUTH}, "gets 503", Setting(SITE), Launch("crash"))
 def broken_first_release_succeeds(setting, launch):
     """A service without keys is not tried."""

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/serving.h"
+#include "raft_fsm/store/versions.h"
 #include "raft_fsm/store/worker_places.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/step_records.h"
@@ -787,11 +788,22 @@ static void save(char key, const char *text)
     write_state(key, members);
 }
 
-static void end_epoch(char key, Brood__ChildState end, bool may_have_served)
+static void end_epoch(char key, Brood__ChildState end)
 {
-    Brood__Command *command = report(state, name_of(key), end, true);
-    MESSAGE_SET(command->report->report->children[0], may_have_served, may_have_served);
+    DO(report(state, name_of(key), end, true));
+}
+
+static void report_visitor(char key)
+{
+    Brood__Command *command = report(state, name_of(key), STATE(RUNNING), false);
+    MESSAGE_SET(command->report->report->children[0], is_awaited, true);
     DO(command);
+}
+
+static void advance_sleepers(void)
+{
+    if (sleeper_trial_is_due(state, "web")) DO(advance_keys("web"));
+    ck_assert(!sleeper_trial_is_due(state, "web"));
 }
 
 static void expect_state(char key, const char *text)
@@ -814,111 +826,115 @@ static void store_states(const char *fields)
 
 #define DYNAMIC_PORT ",'ports':{'http':0}"
 #define FIXED_PORT ",'ports':{'admin':8000}"
+#define EXPOSED_PORT DYNAMIC_PORT ",'expose':{'port':'http'}"
 
 /* The sleeper b is the canary, and has stored the state 2. Then, in the order of the letters:
  *     r  it is requested    s  it sleeps        f  it fails         l  its node is lost
  *     p  promotion          b  rollback         n  a new release    e  its stop ends
- *     a  it answers a call  w  its agent writes the whole state again */
+ *     a  it gets a call     v  a proxy has a request for it
+ *     w  its agent writes the whole state again */
 static const struct {
     const char *script;
-    bool may_have_served;
     const char *state;
     const char *ports;
 } trials[] = {
-    {"f", false, "1", ""},
-    {"f", true, "1", ""},
-    {"af", false, "2", ""},
-    {"wf", false, "1", ""},
-    {"rf", false, "1", ""},
-    {"rf", true, "1", ""},
-    {"be", false, "1", ""},
-    {"bae", false, "2", ""},
-    {"s", false, "2", ""},
-    {"sb", false, "1", ""},
-    {"asb", false, "2", ""},
-    {"spb", false, "2", ""},
-    {"pbe", false, "2", ""},
-    {"ne", false, "1", ""},
-    {"sn", false, "1", ""},
-    {"lb", false, "1", ""},
-    {"rlb", false, "1", ""},
-    {"alb", false, "2", ""},
-    {"f", true, "1", DYNAMIC_PORT},
-    {"lb", false, "1", DYNAMIC_PORT},
-    {"rf", false, "2", DYNAMIC_PORT},
-    {"rlb", false, "2", DYNAMIC_PORT},
-    {"lb", false, "1", FIXED_PORT},
-    {"rf", false, "2", FIXED_PORT},
-    {"rlb", false, "2", FIXED_PORT},
+    {"fb", "1", ""},
+    {"afb", "2", ""},
+    {"wfb", "1", ""},
+    {"rfb", "1", ""},
+    {"be", "1", ""},
+    {"bae", "2", ""},
+    {"s", "2", ""},
+    {"sb", "1", ""},
+    {"asb", "2", ""},
+    {"spb", "2", ""},
+    {"pbe", "2", ""},
+    {"ne", "1", ""},
+    {"sn", "1", ""},
+    {"lb", "1", ""},
+    {"rlb", "1", ""},
+    {"alb", "2", ""},
+    {"rlb", "1", EXPOSED_PORT},
+    {"rvlb", "2", EXPOSED_PORT},
+    {"rbve", "2", EXPOSED_PORT},
+    {"lb", "1", DYNAMIC_PORT},
+    {"rlb", "2", DYNAMIC_PORT},
+    {"lb", "2", FIXED_PORT},
 };
 
-/* In the second round, the release changes only the value of a secret. */
-START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
+/* Returns the rollout. With `is_of_secret`, the release changes only the value of a secret. */
+static uint64_t try_on_sleeper(const char *ports, bool is_of_secret)
 {
-    bool is_of_secret = _i >= (int)G_N_ELEMENTS(trials);
-    _i %= (int)G_N_ELEMENTS(trials);
-    g_autofree char *old = g_strconcat(STATEFUL, trials[_i].ports,
-                                       is_of_secret ? ",'secrets':{'KEY':'old'}" : "", NULL);
-    g_autofree char *new = g_strconcat(STATEFUL ",'update':{'canary':1}", trials[_i].ports,
+    g_autofree char *old =
+        g_strconcat(STATEFUL, ports, is_of_secret ? ",'secrets':{'KEY':'old'}" : "", NULL);
+    g_autofree char *new = g_strconcat(STATEFUL ",'update':{'canary':1}", ports,
                                        is_of_secret ? ",'secrets':{'KEY':'new'}" : "", NULL);
     store_states(old);
     DO(web_with(is_of_secret ? 1 : GOOD, new));
     FINISH(PAUSED);
     save('b', "2");
     wait_ms(WORKER_SETTLE_MS);
+    return current;
+}
+
+START_TEST(a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays)
+{
+    bool is_of_secret = _i >= (int)G_N_ELEMENTS(trials);
+    _i %= (int)G_N_ELEMENTS(trials);
+    try_on_sleeper(trials[_i].ports, is_of_secret);
     for (const char *action = trials[_i].script; *action != '\0'; action++) {
         if (*action == 'r') DO(request('b'));
+        if (*action == 'v') report_visitor('b');
         if (*action == 'a') write_state('b', "'has_served':true");
         if (*action == 'w') write_state('b', "'resend':true,'change':{'from_reply':true}");
         if (*action == 's') report_idle('b');
-        if (*action == 's' || *action == 'e')
-            end_epoch('b', STATE(STOPPED), trials[_i].may_have_served);
-        if (*action == 'f') end_epoch('b', STATE(FAILED), trials[_i].may_have_served);
+        if (*action == 's' || *action == 'e') end_epoch('b', STATE(STOPPED));
+        if (*action == 'f') end_epoch('b', STATE(FAILED));
         if (*action == 'l') DO(CHANGE_NODE(LOST));
         if (*action == 'p') DO(rollout_request(current, REQUEST(PROMOTE)));
         if (*action == 'b') DO(rollback_request("web", 0));
         if (*action == 'n') DO(web_with(1, STATEFUL ",'env':{'V':'3'}"));
+        advance_sleepers();
     }
     expect_state('b', trials[_i].state);
 }
 END_TEST
 
-START_TEST(a_worker_on_trial_shows_its_ports_when_it_is_both_ready_and_requested)
+START_TEST(a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout)
 {
-    bool is_requested_first = _i == 0;
+    bool has_served = _i % 2 == 1;
+    uint64_t rollout = try_on_sleeper("", _i >= 2);
+    if (has_served) write_state('b', "'has_served':true");
+    DO(rollback_request("web", 0));
+    end_epoch('b', STATE(STOPPED));
+    const struct release_entry *entry =
+        application_entry(state_application_of(state, "web"), "web",
+                          application_newest(state_application_of(state, "web"))->number - 1);
+    ck_assert_uint_eq(entry->rollout, rollout);
+    ck_assert_uint_eq(entry->kept, has_served);
+    ck_assert_uint_eq(entry->restored, !has_served);
+    g_autoptr(child_scope) key = state_child_or_sleeper(state, name_of('b'));
+    ck_assert(saved_files_ran_release(key->files, entry->release));
+    ck_assert_uint_eq(saved_files_past(key->files).last_request, has_served ? 0 : rollout);
+}
+END_TEST
+
+START_TEST(a_worker_on_trial_shows_its_ports_when_it_is_requested)
+{
     store_states(STATEFUL DYNAMIC_PORT);
     DO(web_with(GOOD, STATEFUL DYNAMIC_PORT));
     advance('b');
-    if (is_requested_first) DO(request('b'));
-    else advance('b');
+    advance('b');
     ck_assert(trial_hides_ports(worker('b')));
-    if (is_requested_first) advance('b');
-    else DO(request('b'));
+    DO(request('b'));
     ck_assert(!trial_hides_ports(worker('b')));
     ck_assert_uint_eq(worker('b')->wanted_index, state_index(state));
 }
 END_TEST
 
-START_TEST(a_requested_worker_that_is_lost_before_it_is_ready_has_served_only_at_a_fixed_port)
-{
-    const char *fields = _i == 0 ? STATEFUL DYNAMIC_PORT : STATEFUL FIXED_PORT;
-    store_states(fields);
-    DO(web_with(GOOD, fields));
-    advance('b');
-    DO(request('b'));
-    save('b', "2");
-    DO(CHANGE_NODE(LOST));
-    DO(rollback_request("web", 0));
-    expect_state('b', _i == 0 ? "1" : "2");
-}
-END_TEST
-
 START_TEST(a_request_is_recorded_even_after_a_trial_has_declined_to_sleep)
 {
-    store_states(STATEFUL);
-    DO(web_with(GOOD, STATEFUL ",'update':{'canary':1}"));
-    FINISH(PAUSED);
-    wait_ms(WORKER_SETTLE_MS);
+    try_on_sleeper(DYNAMIC_PORT, false);
     struct child_record *declined = child_copy(worker('b'));
     declined->rare->woken_for_trial = false; /* as by worker_retire */
     ck_assert(worker_needs_request(declined, state_steady_ms(state)));
@@ -928,20 +944,37 @@ START_TEST(a_request_is_recorded_even_after_a_trial_has_declined_to_sleep)
 }
 END_TEST
 
-START_TEST(a_key_that_fails_after_its_release_keeps_its_state)
+START_TEST(a_key_that_wakes_after_its_release_has_a_checkpoint_but_no_trial)
 {
     store_states(STATEFUL);
     DO(web_with(GOOD, STATEFUL));
     FINISH(SUCCEEDED);
     wake('a');
-    save('a', "2");
-    end_epoch('a', STATE(FAILED), false);
-    expect_state('a', "1");
+    ck_assert_ptr_null(worker('a')->rare->trial);
+    ck_assert_uint_eq(saved_files_current(worker('a')->files).last_checkpoint,
+                      state_service(state, "web")->wanted->release);
+}
+END_TEST
+
+START_TEST(the_numbers_of_releases_go_on_when_keys_with_data_move_to_another_application)
+{
+    store_states(STATEFUL);
+    uint32_t release = state_service(state, "web")->wanted->release;
+    DO(WEB("'stop'"));
+    DO(apply_manifest(
+        "{'application':'blog','adopt':true,'children':[{'name':'web','command':['3']," STATEFUL
+        "}]}"));
+    ck_assert_uint_eq(state_service(state, "web")->wanted->release, release + 1);
 }
 END_TEST
 
 START_TEST(a_key_does_not_prove_a_release_of_another_application_with_the_same_number)
 {
+    DO(web_with(1, ON_DEMAND ",'files':'disposable'"));
+    FINISH(SUCCEEDED);
+    use('a');
+    DO(apply_manifest(
+        "{'application':'blog','children':[{'name':'api','command':['1'],'count':0}]}"));
     uint32_t release = state_service(state, "web")->wanted->release;
     DO(WEB("'stop'"));
     DO(apply_manifest(
@@ -1144,13 +1177,13 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
     tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
                         0, 2 * G_N_ELEMENTS(trials));
-    tcase_add_loop_test(
-        tests, a_worker_on_trial_shows_its_ports_when_it_is_both_ready_and_requested, 0, 2);
-    tcase_add_loop_test(
-        tests, a_requested_worker_that_is_lost_before_it_is_ready_has_served_only_at_a_fixed_port,
-        0, 2);
+    tcase_add_loop_test(tests, a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout,
+                        0, 4);
+    tcase_add_test(tests, a_worker_on_trial_shows_its_ports_when_it_is_requested);
+    tcase_add_test(tests,
+                   the_numbers_of_releases_go_on_when_keys_with_data_move_to_another_application);
     tcase_add_test(tests, a_request_is_recorded_even_after_a_trial_has_declined_to_sleep);
-    tcase_add_test(tests, a_key_that_fails_after_its_release_keeps_its_state);
+    tcase_add_test(tests, a_key_that_wakes_after_its_release_has_a_checkpoint_but_no_trial);
     tcase_add_test(tests,
                    a_key_does_not_prove_a_release_of_another_application_with_the_same_number);
     tcase_add_test(tests, a_reversal_records_the_workers_that_it_has_restored);

@@ -822,19 +822,17 @@ END_TEST
 
 START_TEST(a_child_that_is_removed_during_its_trial_leaves_the_earlier_files)
 {
-    deploy(web_with(1, "'files':'saved','count':2"));
+    deploy(web_with(1, "'files':'saved','channel':true,'count':2"));
     uint64_t object = save("web-1");
-    deploy(web_with(1, "'files':'saved','count':1"));
-    DO(web_with(2, "'files':'saved','count':2"));
+    deploy(web_with(1, "'files':'saved','channel':true,'count':1"));
+    DO(web_with(2, "'files':'saved','channel':true,'count':2"));
     bring_up("web-1");
     save("web-1");
     DO(rollout_request(current, REQUEST(ROLLBACK)));
     pass("web-0");
-    Brood__Command *end = report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true);
-    MESSAGE_SET(end->report->report->children[0], may_have_served, false);
-    DO(end);
+    DO(report(state, "web-1", BROOD__CHILD_STATE__STOPPED, true));
     settle();
-    deploy(web_with(1, "'files':'saved','count':2"));
+    deploy(web_with(1, "'files':'saved','channel':true,'count':2"));
     ck_assert_uint_eq(newest("web-1").content_id, object);
 }
 END_TEST

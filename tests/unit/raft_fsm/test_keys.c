@@ -504,7 +504,9 @@ static const char *store_and_depart(enum shape shape, enum departure departure)
                       shape_fields[shape]));
     if (shape >= AWAKE) wake("a");
     else bring_up(names[shape]);
-    DO(report_state(state, names[shape], "7"));
+    Brood__Command *write = report_state(state, names[shape], "7");
+    MESSAGE_SET(write->report->report->states[0], has_served, true);
+    DO(write);
     if (shape == ASLEEP) complete(names[shape]);
     if (departure == BY_FAILURE) {
         bring_up("api");

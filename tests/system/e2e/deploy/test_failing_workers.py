@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -255,15 +256,22 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
     release("botches", stable_ms=600000, deadline_ms=1200000)
     wait_until("it is ready", lambda: cluster.child("wiki/a")["state"] == "running")
     wait_until("the damage is saved", lambda: newest_version() > intact)
-    name = cluster.api("GET", "/v1/names/wiki%2Fa")
-    assert not name["ready"] and not name["ports"]
     if is_visited:
         assert add_page(2) == (200, b"page-2")
-        assert cluster.api("GET", "/v1/names/wiki%2Fa")["ready"]
     cluster.kill_node(cluster.child("wiki/a")["node"])
     rollback = cluster.run("rollback", "wiki", timeout=120 * cluster.slow)
     assert rollback.returncode == 0, rollback.stderr
     assert add_page(3) == (200, b"page-2 page-3" if is_visited else b"page-1 page-3")
+
+    # The outcome, the rollout and the status name the command for the other choice.
+    command = re.search("'brood (child files restore wiki [^']*)'", rollback.stderr)[1]
+    assert ("--before-release 2" if is_visited else "--undo") in command
+    assert command in cluster.run("rollout", "show", "wiki@2").stdout
+    assert command in cluster.run("status").stdout
+    restore = cluster.run(*command.split(), timeout=120 * cluster.slow)
+    assert restore.returncode == 0, restore.stderr
+    assert add_page(4) == (200, b"page-1 page-4" if is_visited else b"page-4")
+    assert command not in cluster.run("status").stdout
 
 
 @pytest.mark.cluster(kind=ManagedCluster, agents=1)
@@ -298,8 +306,7 @@ def test_a_rollback_discards_only_what_a_child_has_stored_before_it_served(clust
     assert count()[1] == written + "x"
 
 
-@pytest.mark.parametrize("agent_crashes", (False, True))
-def test_a_child_with_ports_has_not_served_before_it_is_ready(cluster, tmp_path, agent_crashes):
+def test_a_child_whose_clients_are_unseen_keeps_the_writes_of_a_failed_release(cluster, tmp_path):
     ready = {"type": "command", "command": ["/bin/true"]}
     fields = {"ports": {"http": 0}, "ready": ready, "update": {"stable_ms": 0, "max_failures": 1}}
     assert apply_ledger(cluster, tmp_path, "1", **fields).returncode == 0
@@ -307,13 +314,10 @@ def test_a_child_with_ports_has_not_served_before_it_is_ready(cluster, tmp_path,
 
     fields["command"] = ["/usr/bin/python3", "-Sc", SPOILER]
     fields["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 3000}
-    with ThreadPoolExecutor() as pool:
-        release = pool.submit(apply_ledger, cluster, tmp_path, "2", **fields)
-        wait_until("it has saved", lambda: cluster.api("GET", "/v1/children/room/state") == -100)
-        if agent_crashes:
-            cluster.kill("agent-n1")
-        assert release.result().returncode == 10
-    assert cluster.api("POST", "/v1/names/room/call?timeout_ms=30000", b"1") == [2, "xx"]
+    release = apply_ledger(cluster, tmp_path, "2", **fields)
+    assert release.returncode == 10
+    assert "brood child files restore room --before-release 2" in release.stderr
+    assert cluster.api("GET", "/v1/children/room/state") == -100
 
 
 def test_a_faulty_release_reaches_few_keys_and_a_good_one_replaces_them_together(cluster, tmp_path):
