@@ -159,10 +159,21 @@ static bool runs_in_next_release(const struct state *state, const struct child_r
 static bool leaves_release(const struct state *state, const struct child_record *child,
                            enum result result)
 {
-    if (result == RESULT_SUCCEEDED || result == RESULT_SECRETS_GONE) return true;
-    if (child_is_asleep(child)) return result == RESULT_REPLACED;
+    if (result == RESULT_SECRETS_GONE) return true;
+    if (child_is_asleep(child)) return result != RESULT_OPEN;
     const struct release_entry *entry = child_checkpoint_entry(state, child);
     return entry == NULL || entry->rollout != child->rare->trial->rollout;
+}
+
+/* A release can succeed although it does not work for some keys. Their trials go on, and a stop or
+ * another spec, which clears their failures, does not show that they have recovered. */
+static bool shares_success(const struct state *state, const struct child_record *child)
+{
+    if (!child->is_worker) return true;
+    if (worker_is_failing(child, state->steady_ms)) return false;
+    if (child->node != NULL)
+        return !child->want_down && child->assigned_generation == child->generation;
+    return !leaves_release(state, child, RESULT_OPEN);
 }
 
 static void decide(struct state *state, struct child_record *next)
@@ -170,9 +181,7 @@ static void decide(struct state *state, struct child_record *next)
     const struct workload *workload = state_workload_of(state, next);
     if (workload == NULL || next->removing) return; /* the trial goes with its data */
     enum result result = find_result(state, workload, next->rare->trial);
-    /* A release can succeed although it does not work for some keys. */
-    bool has_failed = next->is_worker && worker_is_failing(next, state->steady_ms);
-    if (result == RESULT_EXPIRED || (result == RESULT_SUCCEEDED && !has_failed)) {
+    if (result == RESULT_EXPIRED || (result == RESULT_SUCCEEDED && shares_success(state, next))) {
         trial_keep(next);
     } else if (next->node == NULL) {
         if (leaves_release(state, next, result)) put_back(state, next);
