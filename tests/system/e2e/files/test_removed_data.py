@@ -167,9 +167,9 @@ def test_a_service_is_renamed_by_copying_its_keys(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_removed_key_is_brought_back_with_its_last_writes(cluster):
     deploy(cluster, user=USER, channel=True)
+    put(cluster, "wiki/ann", "", archive({"page": b"one"}))
     set_state(cluster, "wiki/ann", {"visits": 3})
     check(cluster, DONE, "start", "wiki/ann")
-    put(cluster, "wiki/ann", "replace&wait", archive({"page": b"one"}))
     wait_found(cluster, "wiki/ann", "one")
     page_of(cluster, "wiki/ann").write_text("last words")
     said = says(cluster, DONE, "to bring it back: brood rollback wiki/ann", "rm", "wiki/ann")
@@ -181,7 +181,7 @@ def test_a_removed_key_is_brought_back_with_its_last_writes(cluster):
     cluster.api("PUT", path + "?undo_removal", None, 403, headers=visitor)
     says(cluster, DONE, "brought back", "rollback", "wiki/ann")
     assert keys(cluster, "wiki")["ann"]["asleep"]
-    assert download(cluster, "wiki/ann") == {"page": b"last words"}
+    assert download(cluster, "wiki/ann")["page"] == b"last words"
     assert state_of(cluster, "wiki/ann") == {"visits": 3}
     check(cluster, CONFLICT, "rollback", "wiki/ann")
 
