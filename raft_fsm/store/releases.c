@@ -205,6 +205,9 @@ static void record_entry(struct state *state, struct application *application,
     entry.release = release->number;
     entry.rollout = release->rollout;
     entry.git_sha = keeps_commit && last != NULL ? last->git_sha : release->git_sha;
+    /* The last entry may be that of a removal which has not reached the workload. */
+    if (keeps_commit && last != NULL && last->revision == NULL && spec != NULL && workload != NULL)
+        entry.git_sha = workload_release(state, entry.name, spec, false).git_sha;
     bool runs_again = entry.job == JOB_RESULT(NOT_RUN);
     if (is_one_off_job(spec)) entry.job = JOB_RESULT(NOT_RUN);
     if (release->kind == RELEASE_KIND(ROLLBACK) && spec != NULL)

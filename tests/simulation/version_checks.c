@@ -94,7 +94,10 @@ static void check_period(const struct state *state, const struct named_files *li
     if (version.number == 0) {
         coverage_count(COVERED_VERSION_EXPIRED);
         if (period->is_held || (is_young && (passes_mark || is_recent)))
-            world_fail("version %" PRIu64 " of %s is gone too early", period->number, list->name);
+            world_fail("version %" PRIu64 " of %s is gone too early: the newest is %" PRIu64 "%s%s",
+                       period->number, list->name, saved_files_current(list->files).number,
+                       period->is_held ? ", and it was held" : "",
+                       passes_mark ? ", and it had a mark" : "");
         return;
     }
     g_autofree char *text = saved_files_state(list->files, period->number);
@@ -112,12 +115,19 @@ static bool follow_list(const struct state *state, const Brood__Command *command
     const struct version current = saved_files_current(list->files);
     struct period *last =
         periods->len > 0 ? &g_array_index(periods, struct period, periods->len - 1) : NULL;
+    /* A late upload can create a purged key anew, under the same id. */
+    if (last != NULL && current.number <= last->number &&
+        (current.number < last->number || current.content_id != last->content_id)) {
+        g_array_set_size(periods, 0);
+        last = NULL;
+    }
     bool is_new = last == NULL || last->number != current.number;
     if (is_new && last != NULL) {
         last->ended_at = command->at_ms;
         last->ended_ms = state_steady_ms(state);
         last->has_state &= current.origin == ORIGIN(SAVE) && current.number == last->number + 1;
-        last->is_held = current.origin != ORIGIN(SAVE) && current.number == last->number + 1;
+        last->is_held = current.origin != ORIGIN(SAVE) && current.origin != ORIGIN(DELETION) &&
+                        current.number == last->number + 1;
     }
     if (is_new) {
         check_restore(list, periods);
