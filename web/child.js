@@ -138,7 +138,7 @@ export class ChildPage extends Page {
   }
 
   #act(action, {key, spec}) {
-    if (key && action === 'remove') deleteKey(spec.service, key);
+    if (key && action === 'remove') deleteKey(spec.service, key, this.#store.cluster.retention_ms);
     else this.#perform(action, this.name);
   }
 

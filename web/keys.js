@@ -6,7 +6,6 @@ import {confirmAction, perform} from './dialogs.js';
 import {childAddress, element, formatDuration, formatNumber, parameterTexts, plural, redraw, stateElement, tableElement, timeElement, workloadAddress} from './format.js';
 import {note} from './page.js';
 import {childSquare, groupSquares, lookOf, scaleFor} from './squares.js';
-import {store} from './store.js';
 
 const page_size = 25;
 const band_max = 300; // squares for the keys of one kind
@@ -187,12 +186,12 @@ async function createKey({name}, key) {
     location.hash = childAddress(`${name}/${key}`);
 }
 
-export async function deleteKey(service, key) {
+export async function deleteKey(service, key, retentionMs) {
   const path = keyPath(service, key);
   const confirmed = await confirmAction({
     title: `Delete the key ${key}?`,
     text: 'Its worker is stopped. Its stored state and saved files are erased after ' +
-        `${formatDuration(store.cluster.retention_ms)}; until then, “brood rollback ${service}/${
+        `${formatDuration(retentionMs)}; until then, “brood rollback ${service}/${
               key}” brings it back.`,
     confirm: 'Delete',
     danger: true,
