@@ -88,6 +88,7 @@ size_t saved_files_state_bytes(const struct saved_files *files);
 /* What a list remembers even if the versions are gone, so that a restore can tell a child that it
  * need not touch from one that it cannot put back. */
 struct version_past {
+    uint64_t first_number;  /* 0, unless the versions before it are those of a removed key */
     uint64_t first_at;      /* when the child first had data */
     uint64_t first_release; /* that wrote those data, or 0 */
     uint64_t last_release;  /* the highest that has had the data, or 0 */

@@ -246,6 +246,7 @@ static void put_versions(GString *packed, const struct version_list *list)
     const struct version_past *past = &list->head.past;
     put_version(packed, &(struct version){0}, current);
     put_step(packed, current->version.saved_at, past->first_at);
+    put_number(packed, past->first_number);
     put_number(packed, past->first_release);
     put_number(packed, past->last_release);
     put_number(packed, past->releases);
@@ -407,6 +408,7 @@ static struct reader reader_of(const struct saved_files *files)
     if (head->count == 0) return reader;
     head->current = get_version(&reader, &(struct version){0}).version;
     head->past.first_at = get_step(&reader, head->current.saved_at);
+    head->past.first_number = get_number(&reader);
     head->past.first_release = get_number(&reader);
     head->past.last_release = get_number(&reader);
     head->past.releases = get_number(&reader);

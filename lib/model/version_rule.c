@@ -273,6 +273,8 @@ struct saved_files *versions_add(const struct saved_files *files, const struct s
                               .size_bytes = change->size_bytes};
     version.lost = list.head.current.lost && change->content_id == list.head.current.content_id;
     struct version_past *past = &list.head.past;
+    if (change->begins_anew)
+        *past = (struct version_past){.first_number = version.number, .first_at = version.saved_at};
     past->last_request = change->replaced_by ?: past->last_request;
     if (list.versions->len == 0) {
         past->first_at = version.saved_at;

@@ -34,6 +34,7 @@ struct version_change {
     Brood__ChainLink *const *links;                /* that the content needs besides the list's */
     size_t link_count;
     uint64_t saved_at;             /* 0: now */
+    bool begins_anew;              /* it is the first of a new key with the name of a removed one */
     uint64_t held_ms, replaced_by; /* for the version that it replaces */
 };
 

@@ -73,6 +73,7 @@ static struct child_record *successor_of(struct state *state, const struct child
     child_set_stored(next, NULL);
     worker_keep_awake(state, next);
     if (removed->is_worker) {
+        g_clear_pointer(&next->rare->earlier_key, message_free);
         g_clear_pointer(&next->rare->data, message_free);
         child_change_copy(next, COPY_FILES_GONE, 0, NULL);
         string_set(&next->rare->worker_failure, NULL);

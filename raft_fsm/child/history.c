@@ -136,10 +136,17 @@ bool child_restore(struct state *state, struct child_record *next, const struct 
 
 enum choice { CHOICE_FOUND, CHOICE_SKIPPED, CHOICE_GONE };
 
+/* A new key of a removed one's name may belong to another user. */
+static bool is_own(const struct child_record *child, const struct version *version)
+{
+    return version->number >= saved_files_past(child->files).first_number;
+}
+
 static enum choice choose_by_time(const struct child_record *child, const GArray *versions,
                                   uint64_t time_ms, struct version *found, struct fault *fault)
 {
     EACH_ELEMENT (const struct version, version, versions) {
+        if (!is_own(child, version)) break;
         *found = *version;
         if (version->saved_at <= time_ms) return CHOICE_FOUND;
     }
@@ -157,6 +164,7 @@ static enum choice choose_by_release(const struct child_record *child, const GAr
                                      uint64_t release, struct version *found, struct fault *fault)
 {
     EACH_ELEMENT (const struct version, version, versions) {
+        if (!is_own(child, version)) break;
         *found = *version;
         if (version_is_checkpoint(child->files, version, release)) return CHOICE_FOUND;
     }

@@ -155,8 +155,14 @@ static bool check_bring_back(const struct state *state, const Brood__KeyRequest 
                   "'%s' has no removal that can still be undone", name);
         return worker != NULL && fault_advise(fault, ADVICE_LIST_VERSIONS, name, NULL);
     }
-    if (!key_check_record(state, state_service(state, command->service), command->key, fault))
+    if (!key_check_room(state, state_service(state, command->service), command->key, fault))
         return false;
+    if (version != 0 && worker->spec->bound) {
+        fault_set(fault, FAULT_CONFLICT, "",
+                  "'%s' has been created anew, so the local files of the removed key are set aside",
+                  name);
+        return fault_advise(fault, ADVICE_LIST_VERSIONS, name, NULL);
+    }
     if (version != 0) {
         if (!restore_check_adopted(state, name, fault)) return false;
         message_autofree Brood__Restore *plan = restore_of_version(state, version);

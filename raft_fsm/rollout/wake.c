@@ -1,5 +1,6 @@
 #include "raft_fsm/rollout/wake.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/manifest/key_rules.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
@@ -7,6 +8,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/store/copy_state.h"
 #include "raft_fsm/store/removed_keys.h"
 
 static bool refuse_at_limit(const struct workload *service, const char *limit, uint64_t value,
@@ -39,8 +41,8 @@ static bool check_key(const struct workload *service, const char *key, bool crea
     return key_check_path(spec, key, fault);
 }
 
-bool key_check_record(const struct state *state, const struct workload *service, const char *key,
-                      struct fault *fault)
+bool key_check_room(const struct state *state, const struct workload *service, const char *key,
+                    struct fault *fault)
 {
     g_autofree char *name = key_name(service->name, key);
     const struct change *change = state_change(state, service->name);
@@ -63,6 +65,20 @@ bool key_check_record(const struct state *state, const struct workload *service,
     if (totals.awake + totals.asleep >= limits.max_workers)
         return refuse_at_limit(service, "max_workers", limits.max_workers, fault);
     return true;
+}
+
+bool key_check_record(const struct state *state, const struct workload *service, const char *key,
+                      struct fault *fault)
+{
+    if (!key_check_room(state, service, key, fault)) return false;
+    g_autofree char *name = key_name(service->name, key);
+    const struct key_record *removed = state_removed_key(state, name);
+    /* A new key inherits only versions, and would make the node give up the files. */
+    if (removed == NULL || !copy_has_failed(removed->copy_state)) return true;
+    fault_set(fault, FAULT_UNAVAILABLE, "",
+              "'%s' was removed, and cannot be created anew until '%s' has saved its last files",
+              name, removed->node);
+    return fault_advise(fault, ADVICE_PURGE_KEY, name, NULL);
 }
 
 bool key_check_wake(const struct state *state, const struct workload *service, const char *key,

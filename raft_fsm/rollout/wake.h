@@ -13,6 +13,9 @@ bool key_exists(const struct state *state, const char *name);
  * that includes the service's limits. */
 bool key_check_record(const struct state *state, const struct workload *service, const char *key,
                       struct fault *fault);
+/* The same for a removed key that is brought back. */
+bool key_check_room(const struct state *state, const struct workload *service, const char *key,
+                    struct fault *fault);
 /* The same, and the worker must also be allowed to run. */
 bool key_check_wake(const struct state *state, const struct workload *service, const char *key,
                     struct fault *fault);

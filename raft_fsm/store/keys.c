@@ -291,6 +291,7 @@ struct child_record *removed_as_child(const struct key_table *table, const struc
     shared_string_set(&next->reason, "it was removed, and its data is kept");
     next->create_index = key->create_index;
     next->modify_index = key->modify_index;
+    next->epoch = key->epoch;
     next->since_ms = next->is_worker ? key->used_ms : table->head->removed_ms;
     next->stored = stored_state_ref(key_table_stored(table, key));
     next->previous_node = shared_string_ref(key->node);

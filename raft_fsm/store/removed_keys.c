@@ -99,11 +99,14 @@ void removed_key_inherit(struct state *state, struct child_record *next)
         earlier.version = current.number;
         earlier.until_ms = key->used_ms;
         const Brood__EarlierKey *before = earlier_key_of(state, key->rare);
-        if (before != NULL && before->is_alone) earlier.version = before->version;
+        /* Data that a worker has deleted itself is not held, or visitors could pile it up. */
+        bool is_erased = before != NULL && before->is_alone;
+        if (is_erased) earlier.version = before->version;
         const struct version_change change = {
             .origin = ORIGIN(DELETION),
             .files_number = current.files_number + (current.content_id != 0),
-            .held_ms = key->used_ms - MIN(key->used_ms, state->steady_ms),
+            .begins_anew = true,
+            .held_ms = is_erased ? 0 : key->used_ms - MIN(key->used_ms, state->steady_ms),
             .replaced_by = state->index};
         const struct version_rule rule = version_rule_without_limits(state);
         next->files = versions_add(key->files, key->stored, &change, &rule);

@@ -249,6 +249,10 @@ static Brood__FilesCopy *header_new(const struct state *state, const Brood__Repl
         MESSAGE_BORROW(&copy, parameters, child->rare);
         if (child->rare->key_number != 0) MESSAGE_SET(&copy, key_number, child->rare->key_number);
     }
+    /* A key that is created anew has the files_id of the removed one. */
+    if (child != NULL && child->is_worker) MESSAGE_SET(&copy, key_index, child->create_index);
+    else if (state_inherited_files_id(state, command->name) != 0)
+        MESSAGE_SET(&copy, key_index, state_index(state));
     return message_copy(&copy.base);
 }
 

@@ -189,3 +189,16 @@ def test_a_key_that_cannot_be_restored_fails_the_command_but_not_the_other_keys(
     done = cluster.run(*RESTORE, "wiki", "--to", max(first))
     assert done.returncode == FAILED and "oldest version of 'wiki/bob'" in done.stderr, done
     assert call_all(cluster, ["ann", "bob"]) == [["first ann"] * 2, ["third"] * 2]
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_restore_to_a_time_gives_a_new_key_nothing_of_the_removed_key_of_its_name(cluster):
+    deploy(cluster)
+    call_all(cluster, ["ann", "bob"], "first ")
+    then = max(versions(cluster, name)[0]["saved_at"] for name in ("wiki/ann", "wiki/bob"))
+    check(cluster, DONE, "rm", "wiki/ann")
+    call_all(cluster, ["ann", "bob"], "second ")
+    output, _ = restore(cluster, "wiki", "--to", then)
+    assert "1 of 2 keys restored, 1 skipped" in output
+    assert call_all(cluster, ["ann", "bob"]) == [["second ann"] * 2, ["first bob"] * 2]
