@@ -356,6 +356,25 @@ struct saved_files *versions_checkpoint(const struct saved_files *files, uint64_
     return version_list_pack(&list);
 }
 
+struct saved_files *versions_forget_release(const struct saved_files *files, uint64_t release)
+{
+    g_auto(version_list_scope) list = version_list_unpack(files);
+    struct version_past *past = &list.head.past;
+    if (past->last_release - release < 64)
+        past->releases &= ~(UINT64_C(1) << (past->last_release - release));
+    EACH_ELEMENT (struct listed_version, listed, list.versions) {
+        struct version *version = &listed->version;
+        if (version->first_checkpoint == release && version->last_checkpoint == release)
+            version->first_checkpoint = version->last_checkpoint = 0;
+        if (version->last_checkpoint != release) continue;
+        do {
+            version->last_checkpoint--;
+        } while (version->last_checkpoint > version->first_checkpoint &&
+                 !saved_files_ran_release(files, version->last_checkpoint));
+    }
+    return version_list_pack(&list);
+}
+
 bool version_is_checkpoint(const struct saved_files *files, const struct version *version,
                            uint64_t release)
 {

@@ -219,8 +219,21 @@ static ProtobufCBinaryData copy_bytes(const struct spec *spec)
     return (ProtobufCBinaryData){spec->size, g_memdup2(spec->packed, spec->size)};
 }
 
+static void warn_of_deleted_versions(Brood__PlanStep *step, const struct spec *from,
+                                     const struct spec *to)
+{
+    if (to->rare->keep_ms < from->rare->keep_ms)
+        MESSAGE_APPEND(step, warnings,
+                       g_strdup("versions that are older than the new saves.keep will be deleted"));
+    if (from->saved && to->saved && to->rare->max_size_bytes < from->rare->max_size_bytes)
+        MESSAGE_APPEND(
+            step, warnings,
+            g_strdup("earlier versions that exceed the new saves.max_size will be deleted"));
+}
+
 void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before, const struct spec *after)
 {
+    warn_of_deleted_versions(step, before, after);
     MESSAGE_SET(step, before, copy_bytes(before));
     MESSAGE_SET(step, after, copy_bytes(after));
 }

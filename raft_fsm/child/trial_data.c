@@ -37,12 +37,31 @@ static bool is_observable(const Brood__ChildSpec *spec)
            !spec->expose->publish && !spec_has_fixed_port(spec);
 }
 
+static bool has_succeeded(const struct rollout *rollout)
+{
+    return rollout != NULL && rollout->head->state == ROLLOUT(SUCCEEDED);
+}
+
+/* Whether the entry's rollout is active, or a later one that resumes its release. */
+static bool is_unfinished(const struct state *state, const struct child_record *child,
+                          const struct release_entry *entry)
+{
+    const struct rollout *rollout = state_rollout(state, entry->rollout);
+    if (rollout == NULL || has_succeeded(rollout)) return false;
+    if (rollout_is_active(rollout)) return true;
+    const struct workload *workload = state_workload_of(state, child);
+    const struct release_entry *last =
+        application_entry(state_application_of(state, workload->name), workload->name, RELEASE_NOW);
+    const struct rollout *later = state_rollout(state, last->rollout);
+    return last->changed && later != NULL && rollout_is_active(later) &&
+           workload_checkpoint_entry(state, workload, RELEASE_NOW) == entry;
+}
+
 void trial_begin(const struct state *state, struct child_record *next)
 {
     if (!has_complete_versions(next) || spec_is_job(next->spec)) return;
     const struct release_entry *entry = child_checkpoint_entry(state, next);
-    const struct rollout *rollout = entry != NULL ? state_rollout(state, entry->rollout) : NULL;
-    if (rollout == NULL || !rollout_is_active(rollout)) return;
+    if (entry == NULL || !is_unfinished(state, next, entry)) return;
     if (next->rare->trial != NULL && next->rare->trial->rollout == entry->rollout) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
     bool can_hide = next->rare->woken_for_trial && spec->n_ports > 0 && !spec_has_fixed_port(spec);
@@ -73,11 +92,6 @@ enum result {
     RESULT_SECRETS_GONE, /* its values of secrets have been discarded */
     RESULT_EXPIRED,      /* the record of the child's use is too old, or is not complete */
 };
-
-static bool has_succeeded(const struct rollout *rollout)
-{
-    return rollout != NULL && rollout->head->state == ROLLOUT(SUCCEEDED);
-}
 
 static enum result find_result(const struct state *state, const struct workload *workload,
                                const Brood__Trial *trial)
@@ -140,6 +154,9 @@ static void put_back(struct state *state, struct child_record *next)
     if (is_sound &&
         child_restore(state, next, &version, trial->rollout, true, &(struct fault){0})) {
         keep_replies(state, next, before);
+        /* A later restore to before that release would undo what it writes from now on. */
+        if (saved_files_count(next->files) > 0)
+            saved_files_set(&next->files, versions_forget_release(next->files, trial->release));
         count_return(state, next, saved_files_current(next->files).number != current.number);
     }
     trial_keep(next);

@@ -295,6 +295,45 @@ static bool is_like(const Brood__Command *command)
     return command->kind_case == KIND(PUT_CHILD) && command->put_child->like != NULL;
 }
 
+static bool holds_any(const struct rollout *rollout, GHashTable *names)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (!change->unchanged && g_hash_table_contains(names, change->name)) return true;
+    return false;
+}
+
+/* The active rollout in which the secret is pending, unless the command supersedes it; or NULL. */
+static const struct rollout *find_other_release(const struct merge *merge,
+                                                struct secret_scope scope, const char *name)
+{
+    EACH_ACTIVE_ROLLOUT (rollout, merge->state) {
+        const Brood__SecretRecord *value =
+            state_secret_for(merge->state, scope, name, rollout->head->create_index);
+        if (value != NULL && value->rollout != 0 && !holds_any(rollout, merge->written))
+            return rollout;
+    }
+    return NULL;
+}
+
+/* That release would succeed without a new user, which would keep the replaced value. */
+static bool check_not_pending(const struct merge *merge, const Brood__ChildSpec *spec)
+{
+    const struct workload *old = state_workload(merge->state, spec->name);
+    if (spec->restart == BROOD__RESTART_POLICY__TEMPORARY) return true;
+    EACH_REPEATED (const Brood__SecretEntry, entry, spec, secrets) {
+        const char *name = secret_name(entry);
+        if (old != NULL && spec_uses_secret(old->wanted->spec, name)) continue;
+        const struct rollout *other =
+            find_other_release(merge, secret_scope_of(spec->application, spec->name), name);
+        if (other == NULL) continue;
+        fault_set(merge->fault, FAULT_CONFLICT, "/secrets",
+                  "'%s' cannot begin to use the secret '%.64s' while rollout %s changes it",
+                  spec->name, name, other->head->id);
+        return fault_advise(merge->fault, ADVICE_END_ROLLOUT, other->head->id, NULL);
+    }
+    return true;
+}
+
 static bool merge_specs(const struct merge *merge, Brood__Command *command)
 {
     if (is_like(command) && !inherit_secrets(merge, command->put_child)) return false;
@@ -312,7 +351,8 @@ static bool merge_specs(const struct merge *merge, Brood__Command *command)
     }
     drop_unchanged_values(merge->values);
     for (size_t i = 0; i < count; i++)
-        if (!check_complete_spec(merge, specs[i])) return false;
+        if (!check_complete_spec(merge, specs[i]) || !check_not_pending(merge, specs[i]))
+            return false;
     return true;
 }
 
@@ -601,13 +641,6 @@ static bool takes_over(const struct state *state, const struct rollout *older, G
         if (!spec_equal(revision_spec(change->from), revision_spec(change->to))) return false;
     }
     return secret_set_covers_pending(state, values, older->head->create_index);
-}
-
-static bool holds_any(const struct rollout *rollout, GHashTable *names)
-{
-    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
-        if (!change->unchanged && g_hash_table_contains(names, change->name)) return true;
-    return false;
 }
 
 /* Superseding another release would abort it as a side effect, and joining it would make each the

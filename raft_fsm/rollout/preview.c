@@ -69,18 +69,6 @@ void plan_step_add_data(const struct state *state, Brood__PlanStep *step, const 
     }
 }
 
-static void warn_of_deleted_versions(Brood__PlanStep *step, const struct spec *from,
-                                     const struct spec *to)
-{
-    if (to->rare->keep_ms < from->rare->keep_ms)
-        MESSAGE_APPEND(step, warnings,
-                       g_strdup("versions that are older than the new saves.keep will be deleted"));
-    if (from->saved && to->saved && to->rare->max_size_bytes < from->rare->max_size_bytes)
-        MESSAGE_APPEND(
-            step, warnings,
-            g_strdup("earlier versions that exceed the new saves.max_size will be deleted"));
-}
-
 void change_preview(const struct state *state, const struct change *change,
                     Brood__Rollout__Kind kind, GPtrArray *plan)
 {
@@ -102,7 +90,6 @@ void change_preview(const struct state *state, const struct change *change,
     message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(change->to));
     step->privileged_field = g_strdup(spec_privileged_field(target));
     if (exists) plan_step_set_specs(step, now->wanted->spec, revision_spec(change->to));
-    if (exists) warn_of_deleted_versions(step, now->wanted->spec, spec);
     bool may_have_states = spec->channel || spec->has_state;
     if (kind == ROLLOUT_KIND(ROLLBACK) && !exists && may_have_states && step->data == NULL)
         MESSAGE_APPEND(step, warnings, g_strdup("no stored state is kept for it"));

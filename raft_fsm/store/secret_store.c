@@ -184,7 +184,9 @@ void secrets_end_pending(struct state *state, uint64_t rollout, bool commits)
         Brood__SecretRecord record = *(Brood__SecretRecord *)records->pdata[i];
         struct secret_scope scope = secret_record_scope(&record);
         record.rollout = 0;
-        if (commits && state_secret(state, scope, record.name) != NULL)
+        /* A value that only its jobs use can be replaced while the release waits. */
+        const Brood__SecretRecord *stored = state_secret(state, scope, record.name);
+        if (commits && stored != NULL && stored->index <= record.index)
             secret_set_put(state->secrets, &record);
         bool ends_scope = i + 1 == records->len ||
                           compare_scopes(secret_record_scope(records->pdata[i + 1]), scope) != 0;

@@ -259,6 +259,9 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
         check_sharing(survey->state, spec, found);
     }
     daemon_client_warn(spec, found);
+    for (size_t i = 0; i < *count; i++)
+        g_ptr_array_add(found, (*warnings)[i]);
+    g_free(*warnings);
     *count = found->len;
     *warnings = (char **)g_ptr_array_free(found, found->len == 0);
 }

@@ -26,8 +26,8 @@ char **placement_unknown_labels(struct node_survey *survey, const Brood__ChildSp
 bool placement_matches_no_node(struct node_survey *survey, const Brood__ChildSpec *spec);
 /* The sentences of placement_unknown_labels, and others about a limit above every node's memory or
  * not enforced, a lack of isolation, a target that does not exist, a shared or dropped state
- * directory, and a container that no node can end. Sets the repeated field of a message, which must
- * be empty. `is_key` is as in isolation_is_wanted. */
+ * directory, and a container that no node can end. Adds them to the repeated field of a message.
+ * `is_key` is as in isolation_is_wanted. */
 void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
                         char ***warnings, size_t *count);
 

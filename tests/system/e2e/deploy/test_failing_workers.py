@@ -268,6 +268,8 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
     assert ("--before-release 2" if is_visited else "--undo") in command
     assert command in cluster.run("rollout", "show", "wiki@2").stdout
     assert command in cluster.run("status").stdout
+    if not is_visited:  # it has been put back, so this would only discard page 3
+        assert cluster.run(*"child files restore wiki --before-release 2".split()).returncode == 3
     restore = cluster.run(*command.split(), timeout=120 * cluster.slow)
     assert restore.returncode == 0, restore.stderr
     assert add_page(4) == (200, b"page-1 page-4" if is_visited else b"page-4")

@@ -81,6 +81,9 @@ def test_a_release_that_does_not_succeed_leaves_the_earlier_value(cluster):
         output = brood(cluster, "apply -f -", release("1", "second", canary=1), code=12)
         assert output.count("gets a new value") == 1 and "supersedes" not in output
     assert values() == ["first", "second"]
+    late = {"name": "late", "command": ["/bin/sleep", "1000"], "secrets": {"KEY": {"set": True}}}
+    refusal = cluster.api("POST", "/v1/apply", {"application": "shop", "children": [late]}, 409)
+    assert "while rollout shop@4 changes it" in refusal["detail"]
     assert "outdated_secret" not in cluster.problems()
     brood(cluster, "rollout abort shop@4")
     assert "outdated_secret" in cluster.problems()
