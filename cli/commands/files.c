@@ -254,6 +254,9 @@ static int replace(struct api *api, const char *name, const struct source *sourc
     if (output_is_for_people() && child->files != NULL && child->files->n_versions > 0)
         printf("%s: files stored as version %" PRIu64 "\n", name,
                child->files->versions[0]->number);
+    if (output_is_for_people() && child->files != NULL && child->files->n_versions > 1)
+        printf("To undo this: brood child files restore %s --undo %" PRIu64 "\n", name,
+               response.index);
     if (!wait_options.no_wait && g_strcmp0(child->desired, "stopped") != 0) {
         fflush(stdout);
         api_learn_servers(api);

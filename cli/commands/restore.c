@@ -8,6 +8,7 @@
 #include "lib/model/json/json.h"
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 static struct {
     char *time, *release, *undo;
@@ -51,6 +52,11 @@ static bool read_request(const struct invocation *call, Brood__RestoreRequest *r
         return false;
     }
     if (options.abandon_data) MESSAGE_SET(request, abandon_data, true);
+    if (options.time != NULL && options.time[strspn(options.time, "0123456789")] == '\0') {
+        command_fail(EXIT_USAGE, "--to: '%s' has no unit; a version is given without an option",
+                     options.time);
+        return false;
+    }
     if (options.time != NULL) {
         int64_t at_ms = 0;
         api_learn_servers(call->api); /* the response provides the server's time */
@@ -85,9 +91,10 @@ static void show_keys(const char *name, const Brood__Restore *restore, const cha
     if (restore->unchanged > 0) printf(", %u unchanged", restore->unchanged);
     if (restore->skipped > 0)
         printf(", %u skipped (%s)", restore->skipped,
-               restore->request->has_at     ? "they had no data then"
-               : restore->request->has_undo ? "that restore left them alone"
-                                            : "that release began with no data of theirs");
+               restore->request->has_at ? "they had no data then"
+               : restore->request->has_undo
+                   ? "that restore left them alone"
+                   : "they never started in that release, or were new in it");
     if (restore->failed > 0) printf(", %u impossible (%s)", restore->failed, restore->error);
     printf("\n");
 }
@@ -148,7 +155,8 @@ static int run_restore(const struct invocation *call)
     if (options.dry_run || !plan->has_version) show_restore(name, plan, "will be restored");
     if (options.dry_run) {
         if (!output_is_for_people()) show_outcome(name, response.body, "");
-        return EXIT_DONE;
+        return plan->failed == 0 ? EXIT_DONE
+                                 : command_fail(EXIT_FAILED, "not all keys can be restored");
     }
     message_autofree Brood__Restore *restore =
         send_request(call->api, name, body, false, &response);

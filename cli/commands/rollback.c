@@ -183,18 +183,20 @@ const struct command rollback_command = {
     .name = "rollback",
     .summary = "Return an application to an earlier release",
     .usage = "NAME [--to RELEASE] | ROLLOUT | SERVICE/KEY [OPTION...]",
-    .description = "Returns a whole application to its previous release that worked, or undoes\n"
-                   "the release that is in progress. NAME is the application or one of its\n"
-                   "workloads; 'brood history NAME' lists the releases. The command prints its\n"
-                   "target and plan, and exits with 0 once that plan has been carried out.\n"
-                   "Values of secrets, counts set by 'brood scale' and one-off jobs are kept.\n\n"
-                   "  brood rollback shop --dry-run\n"
-                   "  brood rollback shop --to 3 --rolling 2 --stable 0\n"
-                   "  brood rollback shop --only worker\n\n"
-                   "With ROLLOUT, undoes one apply in every application that it changed.\n"
-                   "Repeating such a command never goes further back, which suits pipelines.\n\n"
-                   "  brood rollback shop@9\n\n"
-                   "With SERVICE/KEY, brings back a key that 'brood rm' has removed.",
+    .description =
+        "Returns a whole application to its previous release that worked, or undoes\n"
+        "the release that is in progress. NAME is the application or one of its\n"
+        "workloads; 'brood history NAME' lists the releases. The command prints its\n"
+        "target and plan, and exits with 0 once that plan has been carried out.\n"
+        "Values of secrets, counts set by 'brood scale' and one-off jobs are kept.\n\n"
+        "  brood rollback shop --dry-run\n"
+        "  brood rollback shop --to 3 --rolling 2 --stable 0\n"
+        "  brood rollback shop --only worker\n\n"
+        "With ROLLOUT, undoes one apply in every application that it changed.\n"
+        "Repeating such a command never goes further back, which suits pipelines.\n\n"
+        "  brood rollback shop@9\n\n"
+        "With SERVICE/KEY, brings back a key that 'brood rm' has removed. If it was created\n"
+        "anew and removed again, a second rollback returns to the data before that.",
     .arguments = {1, 1},
     .options = {rollback_options, pace_options, rollout_wait_options},
     .run = run_rollback,

@@ -125,15 +125,42 @@ static void drop_expired(struct version_list *list, const struct version_rule *r
     version_list_compact(list);
 }
 
+static bool is_reserved(const struct version_list *list, const enum standing *standings, size_t at)
+{
+    return standings[at] == STANDING_HELD ||
+           version_list_at(list, at)->version.last_checkpoint != 0;
+}
+
+/* What checkpoints and held versions take besides the newest one is not charged to the others, as
+ * long as it fits into the space once more. */
+static uint64_t extend_space(struct version_list *list, const enum standing *standings,
+                             uint64_t space_bytes)
+{
+    if (!exceeds_files_space(list, space_bytes)) return space_bytes;
+    for (size_t at = 1; at < list->versions->len; at++)
+        version_list_at(list, at)->is_dropped = true;
+    uint64_t newest_bytes = version_list_used_bytes(list);
+    for (size_t at = 1; at < list->versions->len; at++)
+        version_list_at(list, at)->is_dropped = !is_reserved(list, standings, at);
+    uint64_t reserved_bytes = version_list_used_bytes(list);
+    for (size_t at = 1; at < list->versions->len; at++)
+        version_list_at(list, at)->is_dropped = false;
+    return MAX(space_bytes, newest_bytes) +
+           MIN(space_bytes, reserved_bytes - MIN(reserved_bytes, newest_bytes));
+}
+
 /* The oldest versions give way, as far as they have a part in what is exceeded. */
-static void make_space(struct version_list *list, const struct version_rule *rule)
+static void make_space(struct version_list *list, const struct version_rule *rule,
+                       bool takes_checkpoints)
 {
     g_autofree enum standing *standings = find_standings(list, rule);
+    uint64_t files_bytes = extend_space(list, standings, rule->files_bytes);
     for (size_t at = list->versions->len; at-- > 1;) {
-        bool lacks_files_space = exceeds_files_space(list, rule->files_bytes);
+        bool lacks_files_space = exceeds_files_space(list, files_bytes);
         bool lacks_state_space = count_state_bytes(list) > rule->state_bytes;
         if (!lacks_files_space && !lacks_state_space) return;
-        if (standings[at] == STANDING_HELD) continue;
+        if (takes_checkpoints ? standings[at] == STANDING_HELD : is_reserved(list, standings, at))
+            continue;
         struct listed_version *listed = version_list_at(list, at);
         listed->is_dropped = (lacks_files_space && has_other_files(list, at)) ||
                              (lacks_state_space && listed->version.state_bytes != 0);
@@ -156,7 +183,8 @@ static void apply_rule(struct version_list *list, const struct version_rule *rul
 {
     if (!must_keep_all(list)) {
         drop_expired(list, rule);
-        make_space(list, rule);
+        make_space(list, rule, false);
+        make_space(list, rule, true);
     }
     limit_count(list, rule);
 }
@@ -342,6 +370,14 @@ struct saved_files *versions_follow_state(const struct saved_files *files,
         return complete_save(files, rule);
     const struct version_change change = version_change_of_state(files, release);
     return versions_add(files, stored, &change, rule);
+}
+
+struct saved_files *versions_rejoin(const struct saved_files *files)
+{
+    g_auto(version_list_scope) list = version_list_unpack(files);
+    list.head.past.first_number = 0;
+    list.head.past.first_at = version_list_at(&list, list.versions->len - 1)->version.saved_at;
+    return version_list_pack(&list);
 }
 
 /* -------------------------------------------------------------- checkpoints */

@@ -57,6 +57,8 @@ struct saved_files *versions_follow_state(const struct saved_files *files,
 struct saved_files *versions_checkpoint(const struct saved_files *files, uint64_t release);
 /* The reverse, for a child that has none of the release's writes. */
 struct saved_files *versions_forget_release(const struct saved_files *files, uint64_t release);
+/* A removed key has been brought back, so the versions from before `begins_anew` are its own. */
+struct saved_files *versions_rejoin(const struct saved_files *files);
 /* Whether the versions that cannot give way are at most `count_max`, and take at most twice the
  * space. One restore is therefore always possible, however large the two versions are. */
 bool versions_can_be_held(const struct saved_files *files, const struct version_rule *rule,

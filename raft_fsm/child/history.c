@@ -1,7 +1,7 @@
 #include "raft_fsm/child/history.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
-#include "lib/model/human.h"
+#include "lib/model/json/json.h"
 #include "raft_fsm/child/file_adoption.h"
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -154,9 +154,10 @@ static enum choice choose_by_time(const struct child_record *child, const GArray
         fault_set(fault, FAULT_NOT_FOUND, "/at", "'%s' had no data at that time", child->name);
         return CHOICE_SKIPPED;
     }
-    g_autofree char *later = human_format_duration((int64_t)(found->saved_at - time_ms));
-    fault_set(fault, FAULT_NOT_FOUND, "/at",
-              "the oldest version of '%s' is from %s after that time", child->name, later);
+    char saved_at[25];
+    json_format_time(found->saved_at, saved_at);
+    fault_set(fault, FAULT_NOT_FOUND, "/at", "the oldest version of '%s' is %" PRIu64 ", of %s",
+              child->name, found->number, saved_at);
     return CHOICE_GONE;
 }
 
@@ -178,6 +179,22 @@ static enum choice choose_by_release(const struct child_record *child, const GAr
     return is_gone ? CHOICE_GONE : CHOICE_SKIPPED;
 }
 
+/* A child may first have met the release's spec when only a secret changed. */
+static enum choice choose_by_spec(const struct state *state, const struct child_record *child,
+                                  const GArray *versions, uint64_t release, struct version *found,
+                                  struct fault *fault)
+{
+    enum choice choice = choose_by_release(child, versions, release, found, fault);
+    const struct workload *workload = state_workload_of(state, child);
+    if (workload == NULL) return choice;
+    uint64_t last = workload_last_release_like(state, workload, release);
+    for (; choice == CHOICE_SKIPPED && release < last &&
+           !saved_files_ran_release(child->files, release);
+         release++)
+        choice = choose_by_release(child, versions, release + 1, found, fault);
+    return choice;
+}
+
 static enum choice choose_replaced(const struct child_record *child, const GArray *versions,
                                    uint64_t id, struct version *found, struct fault *fault)
 {
@@ -192,13 +209,14 @@ static enum choice choose_replaced(const struct child_record *child, const GArra
     return is_gone ? CHOICE_GONE : CHOICE_SKIPPED;
 }
 
-static enum choice choose(const struct child_record *child, const Brood__RestoreRequest *request,
-                          struct version *found, struct fault *fault)
+static enum choice choose(const struct state *state, const struct child_record *child,
+                          const Brood__RestoreRequest *request, struct version *found,
+                          struct fault *fault)
 {
     g_autoptr(GArray) versions = versions_list(child->files, child->stored, LIMIT_VERSIONS);
     if (request->has_at) return choose_by_time(child, versions, request->at, found, fault);
     if (request->has_before_release)
-        return choose_by_release(child, versions, request->before_release, found, fault);
+        return choose_by_spec(state, child, versions, request->before_release, found, fault);
     if (request->has_undo) return choose_replaced(child, versions, request->undo, found, fault);
     *found = saved_files_find(child->files, request->version);
     if (found->number != 0) return CHOICE_FOUND;
@@ -227,7 +245,8 @@ void restore_plan_child(const struct state *state, const struct child_record *ch
     const Brood__RestoreRequest *request = restore->request;
     struct version version = {0};
     g_auto(restored_scope) restored = {0};
-    enum choice choice = choose(child, request, &version, fault);
+    enum choice choice = choose(state, child, request, &version, fault);
+    if (choice == CHOICE_FOUND) fault->code = FAULT_NONE; /* an earlier release had no checkpoint */
     if (choice == CHOICE_SKIPPED) {
         MESSAGE_SET(restore, skipped, restore->skipped + 1);
         return;

@@ -2,6 +2,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/arena.h"
+#include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_diff.h"
 #include "lib/model/spec/spec_privilege.h"
@@ -219,8 +220,7 @@ static ProtobufCBinaryData copy_bytes(const struct spec *spec)
     return (ProtobufCBinaryData){spec->size, g_memdup2(spec->packed, spec->size)};
 }
 
-static void warn_of_deleted_versions(Brood__PlanStep *step, const struct spec *from,
-                                     const struct spec *to)
+static void warn_of_deletions(Brood__PlanStep *step, const struct spec *from, const struct spec *to)
 {
     if (to->rare->keep_ms < from->rare->keep_ms)
         MESSAGE_APPEND(step, warnings,
@@ -229,11 +229,27 @@ static void warn_of_deleted_versions(Brood__PlanStep *step, const struct spec *f
         MESSAGE_APPEND(
             step, warnings,
             g_strdup("earlier versions that exceed the new saves.max_size will be deleted"));
+    if (!from->saved && to->service == NULL) return;
+    message_autofree Brood__ChildSpec *before = spec_unpack(from), *after = spec_unpack(to);
+    int64_t expired_ms = spec_on_demand(before)->expire_ms,
+            expire_ms = spec_on_demand(after)->expire_ms;
+    if (expire_ms != 0 && (expired_ms == 0 || expire_ms < expired_ms))
+        MESSAGE_APPEND(step, warnings,
+                       g_strdup("keys that have slept for longer than the new on_demand.expire "
+                                "will be erased, with all their versions"));
+    const Brood__Saves *saves = spec_saves(before);
+    EACH_REPEATED (const char, pattern, spec_saves(after), exclude)
+        if (from->saved && !strings_contain(saves->exclude, saves->n_exclude, pattern))
+            MESSAGE_APPEND(
+                step, warnings,
+                g_strdup_printf(
+                    "files that match '%s' are no longer saved, and may be gone at any start",
+                    pattern));
 }
 
 void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before, const struct spec *after)
 {
-    warn_of_deleted_versions(step, before, after);
+    warn_of_deletions(step, before, after);
     MESSAGE_SET(step, before, copy_bytes(before));
     MESSAGE_SET(step, after, copy_bytes(after));
 }

@@ -282,7 +282,10 @@ static void apply_bring_back(struct state *state, const char *name)
     if (is_removed) removed_key_bring_back(state, removed);
     struct child_record *next = child_copy(sleeper_load(state, name));
     uint64_t version = find_earlier_version(state, next, is_removed);
-    if (version != 0) g_clear_pointer(&next->rare->earlier_key, message_free);
+    if (version != 0) {
+        g_clear_pointer(&next->rare->earlier_key, message_free);
+        saved_files_set(&next->files, versions_rejoin(next->files));
+    }
     child_store(state, next, is_removed ? "created" : NULL);
     state_record_child(state, state_child(state, name), "restored", "its removal was undone");
     if (version == 0) return;

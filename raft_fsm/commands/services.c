@@ -19,6 +19,7 @@
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/removed_data.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/workloads_internal.h"
 
@@ -441,13 +442,16 @@ static bool check_dependents(const struct state *state, const Brood__WorkloadReq
 static void plan_purge_of_removed(const struct state *state, const char *name, GPtrArray *plan)
 {
     g_autoptr(GPtrArray) tables = key_tables_named(state, name);
+    Brood__PlanStep *step = NULL;
     EACH_POINTER (const struct key_table, table, tables) {
         if (!removed_table_has_data(table)) continue;
-        Brood__PlanStep *step = plan_step_new(name, "delete");
-        step->data = g_strdup("discarded");
-        if (table->head->kind == TABLE(REMOVED_KEYS))
-            MESSAGE_SET(step, keys, (uint32_t)name_set_count(table->keys));
-        g_ptr_array_add(plan, step);
+        if (step == NULL) {
+            step = plan_step_new(name, "delete");
+            step->data = g_strdup("discarded");
+            g_ptr_array_add(plan, step);
+        }
+        if (table->head->kind == TABLE(REMOVED_KEYS) || table->head->kind == TABLE(REMOVED_SINGLY))
+            MESSAGE_SET(step, keys, step->keys + (uint32_t)name_set_count(table->keys));
     }
 }
 
@@ -460,7 +464,11 @@ static GPtrArray *plan_removal(const struct state *state, const Brood__WorkloadR
         else change_preview(state, &(struct change){.name = name}, ROLLOUT_KIND(REMOVE), plan);
     }
     EACH_POINTER (Brood__PlanStep, step, plan) {
-        if (!command->purge || step->data == NULL) continue;
+        const struct key_table *removed =
+            command->purge ? removed_keys_of(state, step->name) : NULL;
+        if (removed != NULL)
+            MESSAGE_SET(step, keys, step->keys + (uint32_t)name_set_count(removed->keys));
+        if (!command->purge || (step->data == NULL && removed == NULL)) continue;
         string_set(&step->data, "discarded");
         step->has_kept_ms = false;
     }

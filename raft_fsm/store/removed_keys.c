@@ -71,8 +71,10 @@ static void keep_until(struct state *state, const char *service, struct key_reco
 void removed_key_keep(struct state *state, const char *name)
 {
     g_autofree char *service = key_name_service(name);
-    keep_until(state, service, copy_key(state, service, name),
-               state->steady_ms + (uint64_t)state->retention_ms);
+    struct key_record *key = copy_key(state, service, name);
+    const Brood__EarlierKey *earlier = earlier_key_of(state, key->rare);
+    uint64_t until_ms = state->steady_ms + (uint64_t)state->retention_ms;
+    keep_until(state, service, key, MAX(until_ms, earlier != NULL ? earlier->until_ms : 0));
 }
 
 void removed_key_keep_earlier(struct state *state, const char *name)

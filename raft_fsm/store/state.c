@@ -13,6 +13,7 @@
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/format.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
@@ -580,5 +581,7 @@ bool state_no_child(const struct state *state, const char *name, const char *fie
     const char *hint = "";
     if (state_service(state, name) != NULL) hint = ": it is the name of a service";
     else if (state_node(state, name) != NULL) hint = ": it is the name of a node";
+    else if (state_removed_key(state, name) != NULL)
+        hint = ": it was removed, but a rollback of the key brings it back";
     return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
 }

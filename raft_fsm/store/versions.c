@@ -155,6 +155,24 @@ const struct release_entry *child_checkpoint_entry(const struct state *state,
     return entry != NULL && entry->release != 0 ? entry : NULL;
 }
 
+uint64_t workload_last_release_like(const struct state *state, const struct workload *workload,
+                                    uint64_t number)
+{
+    const struct application *application =
+        state_application(state, application_name(workload->name, workload->wanted->spec));
+    if (application == NULL) return number;
+    g_autoptr(GPtrArray) entries = workload_entries(application, workload->name);
+    const struct spec *spec = NULL;
+    for (guint at = entries->len; at-- > 0;) {
+        const struct release_entry *entry = entries->pdata[at];
+        if (entry->release < number) continue;
+        if (entry->release == number) spec = entry_spec(entry);
+        if (spec == NULL || !spec_equal(entry_spec(entry), spec)) break;
+        number = entry->release;
+    }
+    return number;
+}
+
 uint64_t child_checkpoint_release(const struct state *state, const struct child_record *child)
 {
     const struct release_entry *entry = child_checkpoint_entry(state, child);

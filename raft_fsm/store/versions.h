@@ -32,6 +32,9 @@ const struct release_entry *child_checkpoint_entry(const struct state *state,
 const struct release_entry *workload_checkpoint_entry(const struct state *state,
                                                       const struct workload *workload,
                                                       uint64_t number);
+/* The last of the consecutive releases from `number` on in which the workload had the same spec. */
+uint64_t workload_last_release_like(const struct state *state, const struct workload *workload,
+                                    uint64_t number);
 /* The last restore of all keys of the service, borrowed; or NULL. */
 const Brood__Restore *state_service_restore(const struct state *state, const char *service);
 /* Whether it has yet to examine some keys, or waits for some. Accepts NULL. */

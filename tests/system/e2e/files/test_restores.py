@@ -202,3 +202,29 @@ def test_a_restore_to_a_time_gives_a_new_key_nothing_of_the_removed_key_of_its_n
     output, _ = restore(cluster, "wiki", "--to", then)
     assert "1 of 2 keys restored, 1 skipped" in output
     assert call_all(cluster, ["ann", "bob"]) == [["second ann"] * 2, ["first bob"] * 2]
+
+    check(cluster, DONE, "rollback", "wiki/ann")
+    call(cluster, "ann", "damaged")
+    restore(cluster, "wiki/ann", "--to", then)
+    assert call(cluster, "ann") == ["first ann"] * 2
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_key_that_met_a_release_only_with_a_later_secret_is_restored_too(cluster):
+    deploy(cluster, secrets={"PASSWORD": "one"})
+    call_all(cluster, ["ann", "bob"], "good ")
+    check(cluster, DONE, "stop", "wiki/bob")
+    deploy(cluster, secrets={"PASSWORD": "one"}, env={"DAMAGE": "yes"})
+    deploy(cluster, secrets={"PASSWORD": "two"}, env={"DAMAGE": "yes"})
+    assert call(cluster, "bob") == ["good bob", "damaged"]
+    deploy(cluster, secrets={"PASSWORD": "two"})
+    restore(cluster, "wiki", "--before-release", "2")
+    assert call_all(cluster, ["ann", "bob"]) == both(["ann", "bob"], "good ")
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+def test_a_plan_says_what_a_new_expiry_or_exclusion_deletes(cluster):
+    deploy(cluster)
+    plan = deploy(cluster, on_demand={"expire": "1d"}, saves={"exclude": ["page"]})["plan"]
+    assert "will be erased" in str(plan) and "'page' are no longer saved" in str(plan)

@@ -313,13 +313,30 @@ START_TEST(the_oldest_versions_give_way_but_not_those_that_are_held)
     saved_files_set(&files, versions_checkpoint(files, 4));
     for (int count = 0; count < 5; count++)
         save_under(&files, NULL, WHOLE_BYTES, &rule);
-    ck_assert_uint_le(saved_files_used_bytes(files), rule.files_bytes);
     for (uint64_t number = 1; number <= 7; number++)
-        ck_assert_int_eq(saved_files_find(files, number).number != 0, number <= 2 || number >= 6);
+        ck_assert_int_eq(saved_files_find(files, number).number != 0, number != 3);
     rule.steady_ms += VERSION_HOLD_MS;
     rule.files_bytes = WHOLE_BYTES;
     expire(&files, rule);
-    ck_assert_uint_eq(saved_files_count(files), 1);
+    ck_assert_uint_eq(saved_files_count(files), 2);
+    ck_assert_uint_eq(saved_files_find(files, 2).last_checkpoint, 4);
+}
+END_TEST
+
+START_TEST(the_checkpoint_of_a_release_that_rewrites_a_full_key_outlasts_later_releases)
+{
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    struct version_rule rule = rule_at(1);
+    rule.files_bytes = WHOLE_BYTES + WHOLE_BYTES / 10;
+    save_under(&files, NULL, 0, &rule);
+    for (uint64_t release = 4; release < 8; release++) {
+        saved_files_set(&files, versions_checkpoint(files, release));
+        rule.steady_ms += DAY_MS;
+        save_under(&files, NULL, release == 4 ? WHOLE_BYTES : 100, &rule);
+    }
+    ck_assert_uint_eq(saved_files_find(files, 1).last_checkpoint, 4);
+    save_under(&files, NULL, WHOLE_BYTES, &rule);
+    ck_assert_uint_le(saved_files_used_bytes(files), 2 * rule.files_bytes);
 }
 END_TEST
 
@@ -498,6 +515,8 @@ Suite *saved_files_suite(void)
     tcase_add_test(tests, a_key_that_always_writes_has_a_bounded_number_of_versions);
     tcase_add_test(tests, a_version_ages_from_its_replacement_and_in_steady_time);
     tcase_add_test(tests, the_oldest_versions_give_way_but_not_those_that_are_held);
+    tcase_add_test(tests,
+                   the_checkpoint_of_a_release_that_rewrites_a_full_key_outlasts_later_releases);
     tcase_add_test(tests, one_replacement_of_a_full_directory_can_be_held_but_not_two);
     tcase_add_test(tests, a_new_base_is_not_made_at_the_cost_of_the_history);
     tcase_add_test(tests, many_releases_do_not_exceed_the_number_of_versions);
