@@ -43,7 +43,8 @@ def test_keys_return_with_their_name_and_plans_count_them(cluster):
     apply(cluster, DONE, web(1, 1), room)
     cluster.api("PUT", state, {"visits": 7})
     says(cluster, DONE, "1 key; the data is kept", "rollback", "shop", "--to", "1")
-    assert cluster.get(state).status == 404
+    assert cluster.get("/v1/services/room").status == 404
+    assert cluster.api("GET", state) == {"visits": 7}
     plan = apply(cluster, DONE, web(1, 1), room, options=["--dry-run"])
     assert "1 key; the data from before its removal returns" in plan
     apply(cluster, DONE, web(1, 1), room)

@@ -539,7 +539,7 @@ def test_a_key_waits_for_a_missing_object(cluster):
             path.unlink()
     finally:
         os.kill(agent, signal.SIGCONT)
-    wait_until("it says why", lambda: "cannot restore version" in cluster.child(ANN)["reason"])
+    wait_until("it says why", lambda: "cannot restore its files" in cluster.child(ANN)["reason"])
     assert not directory(cluster, "n1").exists()
     for path, content in objects.items():
         path.write_bytes(content)
@@ -569,7 +569,7 @@ def test_a_node_saves_a_lost_version_again_without_a_write(cluster, is_asleep):
     assert cluster.get(f"/v1/objects/{max(names)}", server=follower).status == 404
 
     wait_until("it is saved again", lambda: newest(cluster) > lost, 20 * cluster.slow)
-    assert [each["lost"] for each in files(cluster)["versions"][:2]] == [None, True]
+    assert [each["lost"] for each in files(cluster)["versions"][:2]] == [False, True]
     assert cluster.child(ANN)["state"] == ("stopped" if is_asleep else "running")
     stop(cluster)
     shutil.rmtree(directory(cluster, "n1"))
