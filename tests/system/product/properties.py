@@ -44,7 +44,13 @@ RESPONSES = OUTCOMES | REFUSALS | {"accepted": (0, (200, 202)), "stored": (0, (2
 
 # Warnings that are true of a busy machine, or that recall an earlier event for some time.
 OF_THE_HOST = {"slow_flushes", "slow_renewals", "server_distant"}
-OF_THE_PAST = {"recent_fences", "child_incident", "workers_failed", "ca_replaced"}
+OF_THE_PAST = {
+    "recent_fences",
+    "child_incident",
+    "workers_failed",
+    "ca_replaced",
+    "release_writes_kept",
+}
 
 
 @dataclasses.dataclass

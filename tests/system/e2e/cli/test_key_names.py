@@ -66,7 +66,7 @@ WORKS = {
     "ps": ("{}", "{}  running", "{}  asleep", None),
     "reload": ("{}", "{}: reloaded", REFUSED, None),
     "restart": ("{}", "{}: running", "{}: asleep", None),
-    "rm": ("{}", "{}: removed", "{}: removed", DELETED),
+    "rm": ("{} --purge", "{}: removed", "{}: removed", DELETED),
     "show": ("{}", "{}\nstate         running", "{}\nstate         asleep", None),
     "start": ("{}", "{}: running", "{}: running", AWAKE),
     "status": ("{}", "", "", None),

@@ -54,9 +54,9 @@ def download_and_upload(model, dice):
 
 @operation(Kind.ALONE)
 def write_much_and_delete(model, dice):
-    """A deleted key leaves nothing behind, however long its chain was."""
+    """A purged key leaves nothing behind, however long its chain was."""
     target, term = Target(LEDGERS, model.unique("sleeper")), (yield call("term"))
     model.keys.append(target)
     yield Step(call("write_notes", target, SAVES), None)
-    yield keys.delete(model, [target])
+    yield keys.delete(model, [target], "--purge")
     yield Step(call("await_collection", target, term), None)
