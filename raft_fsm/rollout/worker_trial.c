@@ -20,8 +20,6 @@
 #define PROOF_MARGIN 3
 /* Up to this many awake keys, PROOF_MARGIN of them are more than a tenth, so one goes ahead. */
 #define FEW_KEYS (10 * PROOF_MARGIN)
-/* Enough to keep a node busy. More would only wait for it, while their users wait for them. */
-#define BATCH_KEYS_PER_NODE 64
 
 static bool is_awake(const struct child_record *worker)
 {
@@ -290,10 +288,8 @@ static size_t count_free(const struct state *state, const struct change *change,
 size_t worker_batch_room(const struct state *state, const struct change *change)
 {
     const struct canary_state *votes = &change->canary_state;
-    if (votes->keys_passed >= votes->keys_failed + PROOF_MARGIN) {
-        size_t places = BATCH_KEYS_PER_NODE * MAX(state_node_count(state), 1);
-        return count_free(state, change, STEPS_STARTING, MIN(places, LIMIT_COMMAND_CHILDREN));
-    }
+    if (votes->keys_passed >= votes->keys_failed + PROOF_MARGIN)
+        return count_free(state, change, STEPS_STARTING, state_key_batch_size(state));
     bool goes_ahead = change->step_count <= FEW_KEYS && votes->keys_passed == 0;
     return count_free(state, change, STEPS_IN_BATCH, goes_ahead ? 1 : PROOF_MARGIN);
 }

@@ -1,7 +1,11 @@
 #include "raft_fsm/store/step_index.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/store/defect.h"
 #include "raft_fsm/store/records.h"
 #include <string.h>
+
+/* Enough to keep a node busy. More would only wait for it, while their users wait for them. */
+#define BATCH_KEYS_PER_NODE 64
 
 /* Describes one step, or all steps below an inner node of the tree. */
 struct step_summary {
@@ -41,6 +45,12 @@ bool step_uses_slot(const struct step *step)
 bool change_has_batches(const struct change *change)
 {
     return revision_count(change->to) == COUNT_ON_DEMAND && !change->update->has_max_parallel;
+}
+
+uint32_t state_key_batch_size(const struct state *state)
+{
+    size_t size = BATCH_KEYS_PER_NODE * MAX(state_node_count(state), 1);
+    return (uint32_t)MIN(size, LIMIT_COMMAND_CHILDREN);
 }
 
 static bool stops_replica(const struct step *step, const struct child_record *child)

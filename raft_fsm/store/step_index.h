@@ -53,6 +53,8 @@ bool step_uses_slot(const struct step *step);
 /* Whether the change replaces workers, and nobody has given it a max_parallel. It waits for a slot
  * like any other, but then takes as many as its batches need. */
 bool change_has_batches(const struct change *change);
+/* How many keys of such a change start at a time, once a few have passed. */
+uint32_t state_key_batch_size(const struct state *state);
 
 /* ---- Queries. The rollout must be active. Steps are borrowed from it. */
 

@@ -8,6 +8,7 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/stranded_keys.h"
 #include "raft_fsm/store/versions.h"
 #include "raft_fsm/store/worker_health.h"
@@ -54,6 +55,10 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     shown->spec = spec_unpack(wanted->spec);
     spec_fill_defaults(shown->spec);
     if (wanted->rule->update != NULL) shown->update = message_copy(&wanted->rule->update->base);
+    /* The field's default does not apply to keys. */
+    if (wanted->count == COUNT_ON_DEMAND && shown->update != NULL &&
+        !shown->update->has_max_parallel)
+        MESSAGE_SET(shown->update, max_parallel, state_key_batch_size(state));
     shown->desired = g_strdup(workload->stopped ? "stopped" : "running");
     if (change != NULL) shown->rollout = g_strdup(change->rollout->head->id);
     MESSAGE_SET(shown, count, counts.count);

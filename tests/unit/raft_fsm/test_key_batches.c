@@ -1,5 +1,7 @@
 /* The pace at which the keys of an on-demand service are replaced. There is one node. */
+#include "lib/base/message.h"
 #include "raft_fsm/store/worker_health.h"
+#include "raft_fsm/views/application_views.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define KEYS 150
@@ -113,6 +115,15 @@ START_TEST(a_max_parallel_that_is_given_is_kept_even_if_it_is_the_default)
 }
 END_TEST
 
+START_TEST(a_service_shows_the_number_of_keys_that_are_replaced_at_a_time)
+{
+    deploy(web_with(1, _i == 0 ? ON_DEMAND ",'update':{'stable_ms':1}"
+                               : ON_DEMAND ",'update':{'max_parallel':1}"));
+    message_autofree Brood__Service *shown = workload_describe(state, state_workload(state, "web"));
+    ck_assert_uint_eq(shown->update->max_parallel, _i == 0 ? BATCH : 1);
+}
+END_TEST
+
 START_TEST(a_faulty_release_reaches_three_keys_which_its_rollback_replaces_together)
 {
     wake_keys(KEYS);
@@ -176,6 +187,8 @@ Suite *suite_key_batches(void)
         3);
     tcase_add_test(tests, one_key_goes_ahead_if_few_are_awake);
     tcase_add_loop_test(tests, a_max_parallel_that_is_given_is_kept_even_if_it_is_the_default, 0,
+                        2);
+    tcase_add_loop_test(tests, a_service_shows_the_number_of_keys_that_are_replaced_at_a_time, 0,
                         2);
     tcase_add_test(tests, a_faulty_release_reaches_three_keys_which_its_rollback_replaces_together);
     tcase_add_test(tests, failures_end_the_batches_and_fail_the_release_although_a_key_hangs);
