@@ -100,7 +100,7 @@ static void handle_call(int channel, const char *line)
     crash_in_version("crashes-after-replies");
 }
 
-/* Such a version answers no call, because brood keeps the state of a process that has. */
+/* Such a version answers no call, so that no caller sees the wrong count. */
 static bool botches_states(void)
 {
     return strcmp(variable("VERSION"), "botches-the-conversion") == 0;

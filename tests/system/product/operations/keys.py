@@ -93,9 +93,11 @@ def broken_release_of_a_service(model, dice):
 
 @operation(Kind.KEYS)
 def release_that_botches_the_states(model, dice):
-    """The new version stores a wrong state when it starts, and then crashes."""
+    """The new version stores a wrong state when it starts, and then crashes. Nobody calls it,
+    because a key that has been given a call keeps that state."""
     broken = model.services[COUNTER]._replace(version="botches-the-conversion", is_hurried=False)
-    yield Step(call("apply_service", COUNTER, broken), "rolled_back", may_fail=[COUNTER])
+    action = call("apply_service", COUNTER, broken)
+    yield Step(action, "rolled_back", may_fail=[COUNTER], avoids=[COUNTER])
 
 
 @operation(Kind.KEYS, "artifact push", "artifact rm")
