@@ -232,6 +232,39 @@ START_TEST(adopted_members_keep_their_data_and_their_budget)
 }
 END_TEST
 
+START_TEST(an_apply_waits_for_the_node_of_a_recovered_member_that_may_be_serving)
+{
+    comes_back("n1", NULL, 0, NOTHING);
+    DO(version(1, BOUND ",'count':1"));
+    ck_assert(placed("db-0", "n1"));
+    runs("db-0");
+    begin_era();
+    settle_era();
+    DO(version(1, BOUND ",'count':1"));
+    ck_assert_uint_eq(state_rollout(state, state_index(state))->by_state[STEP(WAITING)], 1);
+}
+END_TEST
+
+START_TEST(a_sidecar_that_has_moved_follows_its_target_once_that_node_has_reported)
+{
+    const char *manifest = "{'children':[{'name':'proxy','command':['/proxy'],"
+                           "'placement':{'same_node_as':'db'}},{'name':'db','command':['/v1']}]}";
+    comes_back("n1", NULL, 0, NOTHING);
+    comes_back("n2", NULL, 0, NOTHING);
+    DO(apply_manifest("%s", manifest));
+    ck_assert(placed("db", "n1"));
+    runs("db");
+    uint64_t epoch = state_child(state, "db")->epoch;
+    begin_era();
+    settle_era();
+    finds("n2", "proxy", apply_manifest("%s", manifest), LIVES);
+    runs("proxy");
+    ck_assert(keeps_running("proxy"));
+    comes_back("n1", "db", epoch, LIVES);
+    ck_assert(!keeps_running("proxy"));
+}
+END_TEST
+
 START_TEST(a_recovered_process_counts_with_the_memory_limit_that_it_has)
 {
     recover_with_version_1(",'limits':{'memory_bytes':268435456}");
@@ -420,6 +453,8 @@ Suite *suite_adoption(void)
     tcase_add_test(tests, a_child_that_was_bound_after_the_copy_returns_to_its_data);
     tcase_add_loop_test(tests, neither_a_secret_nor_a_plain_run_replaces_a_newer_process, 0, 2);
     tcase_add_test(tests, adopted_members_keep_their_data_and_their_budget);
+    tcase_add_test(tests, an_apply_waits_for_the_node_of_a_recovered_member_that_may_be_serving);
+    tcase_add_test(tests, a_sidecar_that_has_moved_follows_its_target_once_that_node_has_reported);
     tcase_add_loop_test(tests, a_recovered_process_counts_with_the_memory_limit_that_it_has, 0, 2);
     tcase_add_loop_test(tests, a_bound_service_without_replicas_starts_none_until_an_apply, 0, 3);
     tcase_add_loop_test(tests, neither_a_secret_nor_a_rollback_confirms_a_recovered_template, 0, 2);

@@ -284,6 +284,21 @@ START_TEST(scaling_during_a_rollout_keeps_the_surge_replica_of_a_restart)
 }
 END_TEST
 
+START_TEST(a_surplus_replica_stays_while_only_it_and_its_surge_replica_serve)
+{
+    deploy_web(0, "");
+    DO(WEB("'scale','count':2"));
+    run_on("web-1", "n2");
+    DO(NODE("n2", DRAIN));
+    DO(assign(state, "web-1.next", "n3"));
+    crash(web);
+    bring_up("web-1.next");
+    ck_assert(child_serves(child("web-1")) && child_serves(child("web-1.next")));
+    DO(WEB("'scale','count':1"));
+    ck_assert(child_serves(child("web-1")) || child_serves(child("web-1.next")));
+}
+END_TEST
+
 START_TEST(cancelling_a_drain_does_not_touch_a_child_that_is_already_stopping)
 {
     deploy_web(0, "");
@@ -319,6 +334,7 @@ Suite *suite_surge(void)
         tests, random_planned_stops_always_leave_a_ready_process_and_finally_no_surge_replica, 0,
         8);
     tcase_add_test(tests, scaling_during_a_rollout_keeps_the_surge_replica_of_a_restart);
+    tcase_add_test(tests, a_surplus_replica_stays_while_only_it_and_its_surge_replica_serve);
     tcase_add_test(tests, cancelling_a_drain_does_not_touch_a_child_that_is_already_stopping);
     suite_add_tcase(suite, tests);
     return suite;
