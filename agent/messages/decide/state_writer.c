@@ -46,8 +46,9 @@ struct state_writer {
     bool is_delivered;
     const char *restart_reason; /* its state differs from the stored one; NULL: it does not */
     bool restart_is_failure;
-    GArray *open_calls;     /* see open_calls.h */
-    bool has_unknown_calls; /* an earlier agent has given it calls with keys */
+    enum write_outcome last_drop; /* why its changes were dropped; WRITE_COMMITTED: none were */
+    GArray *open_calls;           /* see open_calls.h */
+    bool has_unknown_calls;       /* an earlier agent has given it calls with keys */
     uint64_t alarm_id;
     bool reply_clears_alarm;
 };
@@ -224,6 +225,7 @@ void state_writer_begin_process(struct state_writer *writer, enum channel_mark m
     bool has_no_state = writer->committed != NULL && state_writer_text(writer) == NULL;
     writer->is_delivered = mark != MARK_NEW || has_no_state;
     writer->restart_reason = NULL;
+    writer->last_drop = WRITE_COMMITTED;
     writer->alarm_id = 0;
     g_array_set_size(writer->open_calls, 0);
     writer->has_unknown_calls = mark == MARK_IN_CALL;
@@ -487,8 +489,12 @@ static enum write_outcome find_refusal(const struct state_writer *writer,
 enum write_outcome state_writer_take_lines(struct state_writer *writer, const GArray *lines,
                                            const struct line_context *context)
 {
-    if (writer->restart_reason != NULL || is_deleted(writer)) return WRITE_DISCARDED;
     struct line_changes changes = line_changes_of(lines, writer->open_calls, writer->alarm_id);
+    /* All calls that were in progress fail because of the service's limit, and not just the first.
+     */
+    if (writer->restart_reason != NULL && writer->last_drop == WRITE_LIMIT && !changes.is_handoff)
+        return WRITE_LIMIT;
+    if (writer->restart_reason != NULL || is_deleted(writer)) return WRITE_DISCARDED;
     if (changes.serves) state_writer_record_service(writer, context->now_ms);
     g_autoptr(GString) outbox = changes.is_too_large ? NULL : extend_outbox(writer, lines, context);
     const char *reason = NULL;
@@ -639,6 +645,7 @@ static void drop_changes(struct state_writer *writer, enum write_outcome outcome
     batch_clear(&writer->queued);
     writer->queued.ends_trial = ends_trial;
     writer->committed_position = writer->position;
+    writer->last_drop = outcome;
     writer->has_timed_out = false;
     writer->outbox_has_changed = true;
     EACH_ELEMENT (struct open_call, call, writer->open_calls)

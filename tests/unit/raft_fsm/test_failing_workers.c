@@ -914,7 +914,7 @@ START_TEST(a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout)
     ck_assert_uint_eq(entry->kept, has_served);
     ck_assert_uint_eq(entry->restored, !has_served);
     g_autoptr(child_scope) key = state_child_or_sleeper(state, name_of('b'));
-    ck_assert(saved_files_ran_release(key->files, entry->release));
+    ck_assert(saved_files_ran_release(key->files, entry->release) == has_served);
     ck_assert_uint_eq(saved_files_past(key->files).last_request, has_served ? 0 : rollout);
 }
 END_TEST

@@ -114,6 +114,22 @@ static int number_in(const char *text)
     return text != NULL ? atoi(text) : 0;
 }
 
+START_TEST(replies_that_follow_a_refusal_at_the_limit_fail_for_that_reason)
+{
+    last_id = 2; /* that of a call without a key */
+    ck_assert_int_eq(take(LINE_REPLY, "'state':1"), WRITE_PENDING);
+    message_free(state_writer_begin_request(writer));
+    Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
+    response.refusal = BROOD__STATE_RESPONSE__REFUSAL__LIMIT;
+    response.stored = &(Brood__StoredState)BROOD__STORED_STATE__INIT;
+    ck_assert_int_eq(state_writer_end_request(writer, &response), WRITE_LIMIT);
+    ck_assert_int_eq(take(LINE_REPLY, "'state':2"), WRITE_LIMIT);
+    ck_assert(!state_writer_has_request(writer));
+    state_writer_begin_process(writer, MARK_NEW);
+    ck_assert_int_eq(take(LINE_REPLY, "'state':1"), WRITE_PENDING);
+}
+END_TEST
+
 START_TEST(each_key_counts_once_and_a_clean_process_has_the_stored_state)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
@@ -489,6 +505,7 @@ Suite *suite_state_writer(void)
     tcase_add_loop_test(tests, each_key_counts_once_and_a_clean_process_has_the_stored_state, 0, 5);
     tcase_set_timeout(tests, 300);
     tcase_add_loop_test(tests, a_key_outlasts_its_reply_and_is_forgotten_only_after_its_time, 0, 2);
+    tcase_add_test(tests, replies_that_follow_a_refusal_at_the_limit_fail_for_that_reason);
     tcase_add_test(tests, too_many_keys_refuse_calls_and_all_of_them_return_after_a_restore);
     tcase_add_loop_test(tests, a_call_with_a_stored_part_is_never_repeated, 0, 7);
     tcase_add_test(tests, a_new_agent_refuses_a_save_that_may_belong_to_a_call_of_the_previous_one);
