@@ -189,6 +189,16 @@ static void evaluate_starting(struct state *state, struct step *step,
     }
 }
 
+/* Ends a prefetch. `destination` may be NULL. */
+static void stop_outgoing(struct state *state, const struct step *step,
+                          const struct node_record *destination)
+{
+    struct child_record *next = child_copy(state_child(state, step->name));
+    child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
+    child_book_node(next, destination);
+    child_store(state, next, "state");
+}
+
 /* A child that has passed can still fail, until the whole rollout has ended. */
 static void evaluate(struct state *state, struct step *step)
 {
@@ -198,6 +208,8 @@ static void evaluate(struct state *state, struct step *step)
     const struct child_record *child = subject_of(state, step);
     if (step_is_of_worker(step) && worker_step_is_futile(state, step, child)) {
         worker_step_excuse(state, step);
+        /* Nothing else would stop it, once its node has returned and has the artifacts. */
+        if (child != NULL && child->prefetch != NULL) stop_outgoing(state, step, NULL);
         return;
     }
     if (child == NULL || step_target(step) == NULL) {
@@ -394,15 +406,6 @@ static void step_begin(struct state *state, struct step *step)
     }
 }
 
-static void stop_fetched_child(struct state *state, const struct step *step,
-                               const struct node_record *destination)
-{
-    struct child_record *next = child_copy(state_child(state, step->name));
-    child_plan_stop(state, next, STOP_FOR(RELEASE), REASON_UPDATED);
-    child_book_node(next, destination);
-    child_store(state, next, "state");
-}
-
 static void book_destination(struct state *state, const struct step *step,
                              const struct node_record *node)
 {
@@ -459,7 +462,7 @@ static struct pacer_conclusion carry_out_plan(struct state *state, struct rollou
             book_destination(state, step, action.destination);
             break;
         case PACER_SKIP: step_skip(state, step); break;
-        case PACER_STOP: stop_fetched_child(state, step, action.destination); break;
+        case PACER_STOP: stop_outgoing(state, step, action.destination); break;
         }
         if (action.kind != PACER_SKIP) suspend_dependents(state, step);
     }

@@ -11,6 +11,7 @@
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
 
 #define SLEEPERS_TRIED_MAX 3
@@ -325,14 +326,23 @@ bool worker_step_begin(struct state *state, struct step *step)
     return worker != NULL && !worker->removing && !child_is_asleep(worker);
 }
 
+/* Whether the last process of a worker that is asleep had the step's spec and secrets, and ended
+ * well. It may instead have been on its way to sleep when the step began. */
+static bool has_run_target(const struct state *state, const struct step *step,
+                           const struct child_record *worker)
+{
+    uint64_t rollout = step->change->rollout->head->create_index;
+    return worker->rare->worker_failure == NULL && worker->has_run &&
+           worker->rare->worked_spec == spec_fingerprint(step_target(step)) &&
+           !child_ran_without_secrets(state, worker, rollout);
+}
+
 bool worker_step_is_futile(const struct state *state, const struct step *step,
                            const struct child_record *worker)
 {
     if (step->state == STEP(DONE)) return false;
     if (worker == NULL || worker->removing || is_stranded(state, worker)) return true;
-    if (child_is_asleep(worker)) /* it passes if it has run and exited successfully */
-        return worker->rare->worker_failure != NULL || !worker->has_run ||
-               worker->rare->worked_spec != spec_fingerprint(step_target(step));
+    if (child_is_asleep(worker)) return !has_run_target(state, step, worker);
     if (worker->rare->awaits_place) return true;
     return !step->counts &&
            (child_is_unplaced(worker) || !is_awake(worker) || worker_has_given_way(worker));

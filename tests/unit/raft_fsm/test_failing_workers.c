@@ -93,6 +93,7 @@ static void advance(char key)
     child = worker(key);
     if (child->node == NULL) DO(assign(state, name_of(key), "n1"));
     else if (child->want_down) report_as(key, STATE(STOPPED));
+    else if (child->prefetch != NULL) DO(report_fetched(state, name_of(key), NULL));
     else if (child->state == STATE(STARTING)) report_as(key, STATE(RUNNING));
     else if (strchr(broken, key) != NULL || program_of(child->spec) == BAD)
         DO(report_spent(state, name_of(key)));
@@ -919,6 +920,54 @@ START_TEST(a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout)
 }
 END_TEST
 
+START_TEST(keys_that_fall_asleep_before_they_have_run_a_release_do_not_pass_it)
+{
+    bool is_of_secret = _i % 2 == 1, is_idle = _i / 2 == 0;
+    DO(web_with(GOOD, ON_DEMAND ",'secrets':{'KEY':'old'}"));
+    FINISH(SUCCEEDED);
+    wake('a'), wake('b'), wake('c');
+    wait_ms(WORKER_SETTLE_MS);
+    DO(is_of_secret ? web_with(GOOD, ON_DEMAND ",'secrets':{'KEY':'new'}")
+                    : web_with(BAD, ON_DEMAND ",'secrets':{'KEY':'old'}"));
+    uint64_t release = current;
+    for (const char *key = "bc"; *key != '\0'; key++)
+        if (is_idle) report_idle(*key);
+        else DO(CHILD(name_of(*key), STOP));
+    broken = "a";
+    run('a');
+    advance('a');
+    advance('b');
+    advance('c');
+    ck_assert_msg(state_rollout(state, release)->changes[0].canary_state.keys_passed == 0, "%s",
+                  picture());
+    broken = "abc";
+    ck_assert_msg(finish() != ROLLOUT(SUCCEEDED), "%s", picture());
+}
+END_TEST
+
+#define BUILD(sum) ON_DEMAND ",'partition':'hold','artifacts':[{'blob':'" sum "','to':'f'}]"
+#define OLD_SUM "aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
+#define NEW_SUM "bbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbbb"
+
+START_TEST(a_key_on_a_lost_node_is_replaced_when_it_returns_even_if_it_lacks_artifacts)
+{
+    DO(put_blob(OLD_SUM, 0));
+    DO(put_blob(NEW_SUM, 0));
+    DO(web_with(GOOD, BUILD(OLD_SUM)));
+    FINISH(SUCCEEDED);
+    DO(register_node("n2", "n2", "boot"));
+    DO(request('e'));
+    DO(assign(state, name_of('e'), "n2"));
+    run('e');
+    wait_ms(WORKER_SETTLE_MS);
+    if (_i == 0) DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    DO(web_with(GOOD, BUILD(NEW_SUM)));
+    if (_i == 1) DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
+    FINISH(SUCCEEDED);
+    ck_assert(worker('e')->want_down);
+}
+END_TEST
+
 START_TEST(a_worker_on_trial_shows_its_ports_when_it_is_requested)
 {
     store_states(STATEFUL DYNAMIC_PORT);
@@ -1179,6 +1228,10 @@ Suite *suite_failing_workers(void)
                         0, 2 * G_N_ELEMENTS(trials));
     tcase_add_loop_test(tests, a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout,
                         0, 4);
+    tcase_add_loop_test(tests, keys_that_fall_asleep_before_they_have_run_a_release_do_not_pass_it,
+                        0, 4);
+    tcase_add_loop_test(
+        tests, a_key_on_a_lost_node_is_replaced_when_it_returns_even_if_it_lacks_artifacts, 0, 2);
     tcase_add_test(tests, a_worker_on_trial_shows_its_ports_when_it_is_requested);
     tcase_add_test(tests,
                    the_numbers_of_releases_go_on_when_keys_with_data_move_to_another_application);

@@ -179,7 +179,7 @@ def create_and_delete_a_key(model, dice):
 
 @operation(Kind.KEYS, "start", "rm", "rollback")
 def remove_a_key_by_mistake(model, dice):
-    target = Target(dice.choice((NOTES, SAVED, COUNTER)), model.unique("sleeper"))
+    target = Target(dice.choice((NOTES, *SAVED, COUNTER)), model.unique("sleeper"))
     model.keys.append(target)
     yield Step(brood("start", str(target)))
     yield delete(model, [target])
