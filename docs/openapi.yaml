@@ -6677,7 +6677,7 @@ components:
         error: {"type": "string", "nullable": true, "description": "Why the first of them has failed."}
         gap_ms: {"type": "integer", "format": "int64", "description": "With `at`: the longest period before it whose changes one of the versions may lack."}
         after: {"type": "string", "nullable": true, "description": "The last key that has been examined; null once all have been."}
-        version: {"type": "integer", "format": "int64", "nullable": true, "description": "For a single child: the version that it gets."}
+        version: {"type": "integer", "format": "int64", "nullable": true, "description": "For a single child: the version that it gets. Null if the request was resent."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     RestoreOrNull:
@@ -6697,7 +6697,7 @@ components:
         error: {"type": "string", "nullable": true, "description": "Why the first of them has failed."}
         gap_ms: {"type": "integer", "format": "int64", "description": "With `at`: the longest period before it whose changes one of the versions may lack."}
         after: {"type": "string", "nullable": true, "description": "The last key that has been examined; null once all have been."}
-        version: {"type": "integer", "format": "int64", "nullable": true, "description": "For a single child: the version that it gets."}
+        version: {"type": "integer", "format": "int64", "nullable": true, "description": "For a single child: the version that it gets. Null if the request was resent."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     RestoreRequest:

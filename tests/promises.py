@@ -125,6 +125,13 @@ PROMISES = {
                 a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes""",
         },
     ),
+    "Data can be put back": Promise(
+        (f"{E2E}files/", "tests/unit/lib/model/"),
+        {
+            "e2e/files/test_restores.py": """
+                one_command_repairs_what_a_release_has_damaged_two_releases_later""",
+        },
+    ),
     'Exit code 0 and "all is well" are true': Promise(
         (f"{E2E}deploy/",),
         {

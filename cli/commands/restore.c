@@ -161,6 +161,8 @@ static int run_restore(const struct invocation *call)
     message_autofree Brood__Restore *restore =
         send_request(call->api, name, body, false, &response);
     if (restore == NULL) return api_fail(&response);
+    /* The response to a resent request does not have it. */
+    if (plan->has_version && !restore->has_version) MESSAGE_SET(restore, version, plan->version);
     if (output_is_for_people() && plan->restored + plan->waiting > 0)
         printf("To undo this: brood child files restore %s --undo %" PRIu64 "\n", name,
                restore->id);

@@ -32,22 +32,44 @@ static void respond_plan(struct request *request)
     response_message(request, MHD_HTTP_OK, request->data);
 }
 
+/* Of a resent request only the index is remembered, so its progress is read from the state. */
+static Brood__Restore *describe_resent(const struct state *state, const char *name,
+                                       const Brood__Restore *asked, uint64_t id)
+{
+    const Brood__Restore *of_service = state_service_restore(state, name);
+    if (of_service != NULL && of_service->id == id) return message_copy(&of_service->base);
+    Brood__Restore *restore = message_copy(&asked->base);
+    MESSAGE_SET(restore, id, id);
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    if (child == NULL) return restore;
+    const Brood__PendingRestore *pending = child->rare->restore;
+    MESSAGE_SET(restore, total, 1);
+    if (pending != NULL && pending->id == id) {
+        MESSAGE_SET(restore, waiting, pending->error == NULL);
+        MESSAGE_SET(restore, failed, pending->error != NULL);
+        string_set(&restore->error, pending->error);
+    } else if (saved_files_past(child->files).last_request == id) {
+        MESSAGE_SET(restore, restored, 1);
+    }
+    return restore;
+}
+
 static void on_written(struct request *request, struct apply_result *result)
 {
-    /* Of a resent request, only the index is remembered. */
-    Brood__Restore *restore = request->data;
-    MESSAGE_SET(restore, id, result->original_index);
-    if (result->restore != NULL) {
-        restore = g_steal_pointer(&result->restore);
-        request_clear_data(request);
-        request_set_data(request, restore, message_free);
-    }
+    const char *name = request->arguments[0];
+    const struct state *state = request_read_lock(request);
+    bool is_of_child = state_key_table(state, name) == NULL;
+    Brood__Restore *restore = result->restore != NULL ? g_steal_pointer(&result->restore)
+                                                      : describe_resent(state, name, request->data,
+                                                                        result->original_index);
+    request_read_unlock(request);
+    request_clear_data(request);
+    request_set_data(request, restore, message_free);
     if (request->dry_run && restore->after != NULL) {
         slices_run(request, plan_keys, respond_plan);
         return;
     }
     bool is_running = !request->dry_run && restore_is_running(restore);
-    bool is_of_child = restore->has_version;
     if (is_running && is_of_child && request_parameter(request, "wait") != NULL) {
         /* This response is sent only if the child has been restored. */
         MESSAGE_SET(restore, restored, restore->restored + restore->waiting);

@@ -1186,6 +1186,26 @@ static void add_tests_of_waiting_for_sleep(TCase *tests)
     tcase_add_loop_test(tests, a_drain_waits_for_sleep_until_either_deadline, 0, 2);
 }
 
+static void add_tests_of_checkpoints(TCase *tests)
+{
+    tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
+                        0, 2 * G_N_ELEMENTS(trials));
+    tcase_add_loop_test(tests, a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout,
+                        0, 4);
+    tcase_add_loop_test(tests, keys_that_fall_asleep_before_they_have_run_a_release_do_not_pass_it,
+                        0, 4);
+    tcase_add_loop_test(
+        tests, a_key_on_a_lost_node_is_replaced_when_it_returns_even_if_it_lacks_artifacts, 0, 2);
+    tcase_add_test(tests, a_worker_on_trial_shows_its_ports_when_it_is_requested);
+    tcase_add_test(tests,
+                   the_numbers_of_releases_go_on_when_keys_with_data_move_to_another_application);
+    tcase_add_test(tests, a_request_is_recorded_even_after_a_trial_has_declined_to_sleep);
+    tcase_add_test(tests, a_key_that_wakes_after_its_release_has_a_checkpoint_but_no_trial);
+    tcase_add_test(tests,
+                   a_key_does_not_prove_a_release_of_another_application_with_the_same_number);
+    tcase_add_test(tests, a_reversal_records_the_workers_that_it_has_restored);
+}
+
 Suite *suite_failing_workers(void)
 {
     Suite *suite = suite_create("failing_workers");
@@ -1224,22 +1244,7 @@ Suite *suite_failing_workers(void)
     tcase_add_loop_test(tests, a_canary_that_breaks_before_the_promotion_is_replaced_by_another_key,
                         0, 2);
     tcase_add_test(tests, a_rollback_that_breaks_every_key_fails);
-    tcase_add_loop_test(tests, a_trial_keeps_its_state_only_if_it_has_served_or_its_release_stays,
-                        0, 2 * G_N_ELEMENTS(trials));
-    tcase_add_loop_test(tests, a_withdrawn_release_counts_its_keys_and_can_be_undone_by_its_rollout,
-                        0, 4);
-    tcase_add_loop_test(tests, keys_that_fall_asleep_before_they_have_run_a_release_do_not_pass_it,
-                        0, 4);
-    tcase_add_loop_test(
-        tests, a_key_on_a_lost_node_is_replaced_when_it_returns_even_if_it_lacks_artifacts, 0, 2);
-    tcase_add_test(tests, a_worker_on_trial_shows_its_ports_when_it_is_requested);
-    tcase_add_test(tests,
-                   the_numbers_of_releases_go_on_when_keys_with_data_move_to_another_application);
-    tcase_add_test(tests, a_request_is_recorded_even_after_a_trial_has_declined_to_sleep);
-    tcase_add_test(tests, a_key_that_wakes_after_its_release_has_a_checkpoint_but_no_trial);
-    tcase_add_test(tests,
-                   a_key_does_not_prove_a_release_of_another_application_with_the_same_number);
-    tcase_add_test(tests, a_reversal_records_the_workers_that_it_has_restored);
+    add_tests_of_checkpoints(tests);
     tcase_add_test(tests, an_only_key_that_was_failing_does_not_fail_the_release);
     tcase_add_test(tests, exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before);
     tcase_add_loop_test(tests, a_sleeper_is_woken_for_a_trial_only_if_its_files_can_be_restored, 0,

@@ -193,6 +193,22 @@ def test_a_key_that_cannot_be_restored_fails_the_command_but_not_the_other_keys(
 
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
+@pytest.mark.parametrize("name", ["wiki", "wiki/ann"])
+def test_a_resent_restore_has_the_id_that_undoes_it(cluster, name):
+    deploy(cluster)
+    call(cluster, "ann", "one")
+    body = {"at": versions(cluster, "wiki/ann")[0]["saved_at"]}
+    call(cluster, "ann", "two")
+    path, repeatable = child_path(name) + "/restore?wait", {"headers": {"Idempotency-Key": "once"}}
+    first, second = (cluster.api("POST", path, body, **repeatable) for _ in range(2))
+    assert (second["id"], second["total"], second["restored"]) == (first["id"], 1, 1)
+    assert call(cluster, "ann") == ["one", "one"]
+    cluster.api("POST", path, {"undo": second["id"]})
+    assert call(cluster, "ann") == ["two", "two"]
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_restore_to_a_time_gives_a_new_key_nothing_of_the_removed_key_of_its_name(cluster):
     deploy(cluster)
     call_all(cluster, ["ann", "bob"], "first ")
