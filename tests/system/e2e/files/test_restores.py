@@ -57,7 +57,7 @@ def both(keys, text):
 
 
 def put_to_sleep(cluster):
-    listed = cluster.api("GET", "/v1/children?service=wiki&limit=1000")["items"]
+    listed = cluster.children("service=wiki", specs=False)
     awake = [child["name"] for child in listed if child["desired"] == "running"]
     if awake:
         check(cluster, DONE, "stop", *awake)
