@@ -58,7 +58,7 @@ static void on_written(struct request *request, struct apply_result *result)
 {
     const char *name = request->arguments[0];
     const struct state *state = request_read_lock(request);
-    bool is_of_child = state_key_table(state, name) == NULL;
+    bool is_of_child = state_service(state, name) == NULL;
     Brood__Restore *restore = result->restore != NULL ? g_steal_pointer(&result->restore)
                                                       : describe_resent(state, name, request->data,
                                                                         result->original_index);
