@@ -11,12 +11,21 @@ bool resource_is_worker(const char *text)
     return service != NULL && json_enum_value(&brood__selection__kind__descriptor, service) < 0;
 }
 
+/* A follower may not know a new name yet, so only the leader can say that there is none. Without a
+ * leader, the follower's answer stands. */
+static Brood__Selection *resolve_with_leader(struct api *api, const char *text)
+{
+    g_auto(api_response) response = {0};
+    return api_fetch(api, "/v1/resolve?about={}", text, &brood__selection__descriptor, &response);
+}
+
 int resource_identify(struct api *api, const char *text, bool stale, Brood__Selection **meaning)
 {
     if (!resource_is_worker(text)) {
         g_auto(api_response) response = {0};
         const char *pattern = stale ? "/v1/resolve?stale&about={}" : "/v1/resolve?about={}";
         *meaning = api_fetch(api, pattern, text, &brood__selection__descriptor, &response);
+        if (stale && response.status == 404) *meaning = resolve_with_leader(api, text);
         if (*meaning != NULL) return EXIT_DONE;
         if (response.status != 404 || strchr(text, '/') != NULL) return api_fail(&response);
     }
