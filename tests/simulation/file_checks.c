@@ -39,6 +39,7 @@ struct promise {
     unsigned written_on;
     uint64_t restored; /* the number of its last version that has repeated an earlier one */
     uint64_t restored_files_id;
+    uint64_t requested; /* the contents of a requested restore that no save has followed; else 0 */
     const Brood__FilesCopy *committed; /* the header of its last version, or NULL */
 };
 
@@ -249,6 +250,9 @@ static void check_recovered_start(const struct child_record *child, const struct
     /* For the end of a trial, or to match the recovered state. A new state may have followed. */
     bool is_restored =
         saved_files_past(child->files).last_request != 0 && newest.number > last->version->number;
+    /* The store does not know of a restore, but the node that has run the child since does. */
+    uint64_t requested = promise_of(task->name)->requested;
+    if (requested != 0 && descends_from(contents, requested)) return;
     if (!is_restored && !descends_from(contents, objects_contents(last->version)))
         world_fail("after the recovery, %s starts on n%u with the contents %" PRIu64
                    ", although the store has %" PRIu64,
@@ -357,6 +361,7 @@ static void follow_restore(const struct state *state, const struct named_files *
     promise->restored = newest.number;
     promise->restored_files_id = files_id;
     if (version_checks_is_requested(list->files)) {
+        promise->requested = objects_contents(&newest);
         abandon(list->name);
         return;
     }
@@ -383,6 +388,7 @@ static void follow_commit(const struct state *state, const char *name, uint64_t 
 {
     struct files_owner owner;
     promise_of(name)->committed = NULL;
+    promise_of(name)->requested = 0;
     if (!state_find_files(state, name, files_id, &owner)) return;
     Brood__FilesVersion newest = saved_files_newest(owner.files);
     struct object *object = object_of(newest.content_id);

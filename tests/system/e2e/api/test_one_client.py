@@ -2,6 +2,7 @@
 told to try again, and always reads what it has written. Nothing here is retried: the agent, the
 command line and other tests do that, which hides work that a server has left to another thread."""
 
+import collections
 import hashlib
 import random
 
@@ -12,6 +13,8 @@ from tests.lib.programs import NOWHERE
 from tests.system.e2e.files.test_object_store import FLAGS, archive, new_saver
 
 STEPS = 60
+# A key keeps at most 100 replaced versions for a day, and each act may replace two.
+ACTS_BETWEEN_PURGES = 40
 
 
 class Client:
@@ -19,7 +22,7 @@ class Client:
 
     def __init__(self, cluster, dice):
         self.cluster, self.api, self.dice = cluster, cluster.api, dice
-        self.saver = new_saver(cluster)
+        self.saver, self.acts = new_saver(cluster), collections.Counter()
         spec = {"count": "on_demand", "channel": True, "command": ["/bin/false"]}
         self.api("PUT", "/v1/services/room?wait", spec, (200, 201))
 
@@ -27,6 +30,14 @@ class Client:
         if self.dice.random() < 0.5:
             self.api("DELETE", path, status=(200, 202, 204))
             self.api("GET", path, status=404)
+
+    def delete_key_sometimes(self, path):
+        self.acts[path] += 1
+        if self.acts[path] % ACTS_BETWEEN_PURGES != 0:
+            self.delete_sometimes(path)
+            return
+        self.api("DELETE", f"{path}?purge", status=(200, 202, 204))
+        self.api("GET", path, status=404)
 
     def child(self):
         spec = {"command": ["/bin/true", str(self.dice.random())], **NOWHERE}
@@ -38,13 +49,13 @@ class Client:
         path, state = "/v1/services/room/workers/a", [self.dice.randrange(1000)]
         self.api("PUT", f"{path}/state", state, (200, 201, 204))
         assert self.api("GET", f"{path}/state") == state
-        self.delete_sometimes(path)
+        self.delete_key_sometimes(path)
 
     def files(self):
         path, body = "/v1/children/room%2Fb/files", archive({"page": self.dice.randbytes(8)})
         self.api("PUT", f"{path}?replace", body, (200, 201))
         assert self.cluster.get(path).status == 200
-        self.delete_sometimes("/v1/services/room/workers/b")
+        self.delete_key_sometimes("/v1/services/room/workers/b")
 
     def blob(self):
         path = f"/v1/blobs/{hashlib.sha256(b'build').hexdigest()}"

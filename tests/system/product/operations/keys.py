@@ -67,7 +67,7 @@ def release_a_service(model, dice):
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.4)
     if dice.random() < 0.5:
         model.services[name] = earlier
-        yield resumable(call("rollback", name), outcomes_of(name))
+        yield resumable(call("rollback", name), outcomes_of(name), reports=["release_writes_kept"])
 
 
 @operation(Kind.KEYS)
