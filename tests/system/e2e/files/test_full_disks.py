@@ -121,11 +121,13 @@ def test_versions_in_the_newest_chain_give_way_if_a_merge_frees_their_space(clus
     for _ in range(4):
         checksum = call(cluster, rewriter, "head -c 2000000 /dev/urandom | tee table | sha256sum")
         call(cluster, appender, "head -c 100000 /dev/urandom >>log")
-    assert len(numbers(cluster, rewriter)) == 5
+    # The check that follows a start may save a part of the first write as a version of its own.
+    rewritten, appended = numbers(cluster, rewriter), numbers(cluster, appender)
+    assert len(rewritten) >= 5 and len(appended) >= 4
     cluster.disks[1].fill(leave=33 * MIB)
     wait_problem(cluster, "server_condition", "space")
     wait_no_problem(cluster, "server_condition")
-    assert len(numbers(cluster, rewriter)) < 5
-    assert len(numbers(cluster, appender)) == 4, "they take no space of their own"
+    assert len(numbers(cluster, rewriter)) < len(rewritten)
+    assert numbers(cluster, appender) == appended, "they take no space of their own"
     assert checksum.startswith(hashlib.sha256(download(cluster, rewriter)["table"]).hexdigest())
     call(cluster, rewriter, "echo accepted >note")
