@@ -66,6 +66,16 @@ class FaultDriver(FilesDriver):
         self.fleet.note(f"# until the node {name} is {' or '.join(states)}")
         self.wait(f"{name} is {states}", lambda: self.get(f"nodes/{name}")["state"] in states)
 
+    def await_held_keys(self, node):
+        """A key that has outlived its node's absence is stopped for the releases that it has
+        missed, and serves until the proxies have let go of it."""
+
+        def have_stopped():
+            keys = [each for each in self.items("children").values() if each["key"]]
+            return all(key["state"] != "stopping" for key in keys if key["node"] == node)
+
+        self.wait(f"no key is being stopped on {node}", have_stopped)
+
     def has_all_machines(self):
         servers = self.get("cluster")["servers"]
         reached = {server["http"].split(":")[0] for server in servers if server["reachable"]}

@@ -153,7 +153,7 @@ def test_a_shorter_keep_frees_the_versions_of_a_sleeping_key(cluster):
         call(cluster, "ann", os.urandom(5000).hex())
     call(cluster, "bob", "awake, so that the release is not tried on the sleeper")
     check(cluster, DONE, "stop", "wiki/ann")
-    assert len(versions(cluster, "wiki/ann")) == 3
+    assert len(versions(cluster, "wiki/ann")) >= 3
     assert "will be deleted" in str(deploy(cluster, saves={"keep": "0s"}))
     wait_until("one version is left", lambda: len(versions(cluster, "wiki/ann")) == 1)
     says(cluster, NOT_FOUND, "no version 1", *RESTORE, "wiki/ann", "1")

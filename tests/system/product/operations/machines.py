@@ -208,7 +208,7 @@ def lose_for_a_while(model, dice, name, action, repair):
     yield lose(model, name, action)
     yield from meanwhile(model, dice, WITH_TWO_MACHINES)
     del model.vacant[name]
-    yield fault(repair, AWAIT_MACHINES)
+    yield fault(repair, AWAIT_MACHINES, call("await_held_keys", name))
 
 
 @operation(Kind.FAULT)
