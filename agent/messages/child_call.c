@@ -7,9 +7,6 @@
 #define RESPONSE_MARGIN_MS 3000 /* so that the server's own, more precise timeout arrives first */
 #define STRING_MAX_BYTES 256    /* keeps the URL short; the server validates names and keys */
 
-static const char *const delivered_names[] = {
-    [DELIVERED_NO] = "no", [DELIVERED_UNKNOWN] = "unknown", [DELIVERED_YES] = "yes"};
-
 /* Copies a string member of the line, if it is present, into the query. */
 static bool copy_string(GString *query, struct json_text line, const char *name,
                         struct fault *fault)
@@ -118,13 +115,5 @@ void child_call_attempt(struct child_call *call, const struct child_caller *call
 
 char *child_call_describe_failure(const struct child_call_result *result)
 {
-    g_autoptr(cJSON) failure = cJSON_CreateObject();
-    cJSON_AddStringToObject(failure, "code", result->code);
-    cJSON_AddStringToObject(failure, "detail", result->detail);
-    cJSON_AddStringToObject(failure, "delivered", delivered_names[result->delivered]);
-    if (result->error.size > 0) {
-        g_autofree char *error = g_strndup(result->error.text, result->error.size);
-        cJSON_AddRawToObject(failure, "error", error);
-    }
-    return cJSON_PrintUnformatted(failure);
+    return inbox_describe_failure(result->code, result->detail, result->delivered, result->error);
 }

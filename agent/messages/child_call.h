@@ -5,6 +5,7 @@
 
 #include "agent/messages/channel.h"
 #include "agent/session/session.h"
+#include "lib/model/inbox.h"
 
 /* What all calls of a node share; borrowed. */
 struct child_caller {
@@ -12,8 +13,6 @@ struct child_caller {
     const struct session *session;
     struct client *client;
 };
-
-enum delivered { DELIVERED_NO, DELIVERED_UNKNOWN, DELIVERED_YES };
 
 /* Borrowed for the time of the callback. */
 struct child_call_result {

@@ -60,6 +60,14 @@
 #define LIMIT_OUTBOX_BYTES                                                                         \
     (128u * 1024)              /* the messages that it has sent, until they are delivered */
 #define LIMIT_ERROR_BYTES 8192 /* the error in a reply */
+/* An inbox (inbox_size), from which the clients of its senders wait, and from which their commits
+ * do. */
+#define LIMIT_INBOX_BUSY_BYTES (128u * 1024)
+#define LIMIT_INBOX_BYTES (256u * 1024)
+#define LIMIT_SERVICE_INBOX_BYTES (64u * 1024 * 1024) /* the inboxes of a service's keys */
+#define LIMIT_MESSAGE_FAILURES 8                      /* after which a message is set aside */
+#define LIMIT_MESSAGE_CRASHES 3                       /* likewise */
+#define LIMIT_AWAITED_RECIPIENTS 64                   /* that a process is known to wait for */
 /* The most recent receipts of one name's idempotent calls, and their replies. */
 #define LIMIT_RECEIPTS 1000
 #define LIMIT_REPLY_RECEIPT_BYTES (128u * 1024)

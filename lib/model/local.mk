@@ -20,6 +20,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/version_rule.c lib/model/version_rule.h \
 	lib/model/state_document.c lib/model/state_document.h \
 	lib/model/stop_order.c lib/model/stop_order.h \
+	lib/model/inbox.c lib/model/inbox.h \
 	lib/model/stored_state.c lib/model/stored_state.h \
 	lib/model/call_receipts.c lib/model/call_receipts.h lib/model/state_patch.c lib/model/state_patch.h \
 	lib/model/auth/renewal.c lib/model/auth/renewal.h \

@@ -218,6 +218,7 @@ static struct stored_state *apply(const struct stored_state *old, const Brood__S
         allocate(text != NULL ? text : "", &receipts, outbox != NULL ? outbox : "");
     if (receipts.copy != NULL) g_string_free(receipts.copy, TRUE);
     next->receipt_total = MAX(before.receipt_total, change->receipt_total);
+    next->operation_total = MAX(before.operation_total, change->operation_total);
     next->has_outbox = outbox != NULL;
     next->has_alarm_at = change->has_alarm_at || before.has_alarm_at;
     next->alarm_at_ms = change->has_alarm_at ? change->alarm_at : before.alarm_at;
@@ -257,6 +258,8 @@ Brood__StoredState stored_state_message(const struct stored_state *stored)
     message.archive = stored->archive;
     if (stored->has_outbox) message.outbox = (char *)stored_state_outbox(stored);
     if (stored->receipt_total != 0) MESSAGE_SET(&message, receipt_total, stored->receipt_total);
+    if (stored->operation_total != 0)
+        MESSAGE_SET(&message, operation_total, stored->operation_total);
     if (stored->forgotten_s != 0) MESSAGE_SET(&message, forgotten_s, stored->forgotten_s);
     if (stored->has_alarm_at) MESSAGE_SET(&message, alarm_at, stored->alarm_at_ms);
     if (stored->from_reply) MESSAGE_SET(&message, from_reply, true);

@@ -28,6 +28,7 @@ struct stored_state {
     uint64_t alarm_at_ms; /* since 1970; 0: no alarm */
     uint64_t changed_at_ms;
     uint64_t receipt_total;
+    uint64_t operation_total;
     uint64_t index;
     char *archive; /* see call_receipts.h */
     char data[];   /* the text, the recent receipts and the outbox, each zero-terminated */
