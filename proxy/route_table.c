@@ -309,6 +309,7 @@ static void send_wake(struct destination *worker)
                                    .server = endpoints_current(routes->options.endpoints),
                                    .path = path->str,
                                    .timeout_ms = WAKE_TIMEOUT_MS,
+                                   .is_paced = true,
                                    .data = worker,
                                    .done = on_woken};
     routes->wakes += 1;

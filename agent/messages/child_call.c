@@ -106,6 +106,7 @@ void child_call_attempt(struct child_call *call, const struct child_caller *call
         .body = call->body,
         .body_size = strlen(call->body),
         .timeout_ms = call->timeout_ms + RESPONSE_MARGIN_MS,
+        .is_paced = true,
         .data = call,
         .done = on_response,
     };

@@ -59,8 +59,8 @@ uint32_t call_retry_remaining_ms(const struct call_retry *retry, uint64_t now_ms
 
 /* ---- waking a worker */
 
-/* A wake-up may be repeated if the leader has not responded within this time. */
-#define WAKE_RETRY_TIMEOUT_MS 2000
+/* The pause after the leader has refused a wake-up as `overloaded`, as its Retry-After says. */
+#define WAKE_RETRY_OVERLOAD_MS 1000
 
 /* The wake-ups that one request has sent to the leader. Zero-initialize it. */
 struct wake_retry {

@@ -527,7 +527,8 @@ static void attempt(struct request *request, enum wake_reason reason)
         if (step == CALL_WAIT) continue;
         if (step == CALL_SEND) {
             if (try_recipient(recipient)) continue;
-            if (!delivery->synchronized) {
+            /* With a wake-up in progress as its operation, this server has been the leader. */
+            if (!delivery->synchronized && request->wait.operation == NULL) {
                 synchronize(delivery);
                 return;
             }

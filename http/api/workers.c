@@ -4,7 +4,9 @@
 #include "http/api/handlers.h"
 #include "http/api/messages.h"
 #include "http/api/waiting.h"
+#include "http/auth/auth.h"
 #include "http/core/request_input.h"
+#include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
@@ -26,64 +28,29 @@ struct waking {
     struct agent_message lease; /* of a PUT; first, for on_lease_result */
     bool is_leased;             /* while the agent's acknowledgement is being handled */
     struct request *request;
-    char *name, *path;
-    struct client_call *call; /* the PUT in progress, or NULL */
-    struct fault refusal;     /* by the leader */
+    char *service, *name;
+    uint64_t term;        /* of the leader that got the last wake-up */
+    struct fault refusal; /* by the leader */
     struct wake_retry retry;
 };
 
 static struct waking *waking_new(struct request *request, const char *service, const char *key)
 {
-    g_autofree char *escaped = g_uri_escape_string(key, NULL, false);
     struct waking *waking = g_new0(struct waking, 1);
     waking->request = request;
+    waking->service = g_strdup(service);
     waking->name = key_name(service, key);
-    waking->path =
-        g_strconcat("/v1/services/", service, "/workers/", escaped, "?async&visitor", NULL);
+    request->waking = waking;
     return waking;
 }
 
 static void waking_free(void *data)
 {
     struct waking *waking = data;
-    if (waking->call != NULL) client_cancel(g_steal_pointer(&waking->call));
     if (waking->lease.link != NULL) agent_links_cancel(&waking->lease);
+    g_free(waking->service);
     g_free(waking->name);
-    g_free(waking->path);
     g_free(waking);
-}
-
-/* After a success the worker's record changes, and after a server error the delivery tries again by
- * itself. */
-static void wake_done(struct call_response *response, void *data)
-{
-    struct waking *waking = data;
-    if (g_steal_pointer(&waking->call) == NULL) return;
-    uint64_t now_ms = http_thread_now_ms(waking->request->thread);
-    if (wake_retry_record_response(&waking->retry, response->status, response->retry_after_ms,
-                                   now_ms))
-        return;
-    for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
-        if (call_failed_with(response, code))
-            fault_set(&waking->refusal, code, "", "%s", response->error);
-    if (waking->refusal.code != FAULT_NONE) messages_retry(waking->request);
-}
-
-/* Asks the leader to wake the worker or to keep it awake, unless that was asked a moment ago. */
-static void send_wake(struct waking *waking, bool is_asleep)
-{
-    uint64_t now_ms = http_thread_now_ms(waking->request->thread);
-    if (waking->call != NULL || !wake_retry_is_due(&waking->retry, now_ms)) return;
-    bool undelivered = wake_retry_is_futile(&waking->retry, is_asleep);
-    g_autofree char *path = g_strconcat(waking->path, undelivered ? "&undelivered" : "", NULL);
-    struct call_request put = {.method = "PUT",
-                               .path = path,
-                               .timeout_ms = WAKE_RETRY_TIMEOUT_MS,
-                               .data = waking,
-                               .done = wake_done};
-    waking->call = forward_side_request(waking->request, put);
-    if (waking->call == NULL) return; /* there is no leader */
-    wake_retry_record_sent(&waking->retry, is_asleep, now_ms);
 }
 
 /* Whether the worker of this name is awake and has to be requested again. */
@@ -95,6 +62,119 @@ static bool needs_renewal(const struct request *request, const struct state *sta
     return worker != NULL && worker->is_worker &&
            worker->desired == BROOD__DESIRED__DESIRED_RUNNING &&
            (worker_needs_request(worker, now_ms) || worker_needs_claim(state, worker, now_ms));
+}
+
+/* Tries the command, and returns whether it has to be written. Requests for a running worker, and
+ * those beyond a limit, are too frequent for the log. The caller clears `tried`. */
+static bool needs_write(struct request *request, const struct state *state,
+                        const Brood__Command *command, struct apply_result *tried)
+{
+    state_try(state, command, tried);
+    /* The dry run knows only the time of the last command. */
+    g_autofree char *name = key_name(command->key_request->service, command->key_request->key);
+    return tried->changed ||
+           (tried->fault.code == FAULT_NONE && needs_renewal(request, state, name));
+}
+
+static void send_lease_and_forget(struct request *request, const char *name);
+
+/* After a success the worker's record changes, and after a server error the delivery tries again by
+ * itself. */
+static void record_response(struct waking *waking, const struct fault *fault)
+{
+    unsigned status = fault->code == FAULT_NONE ? MHD_HTTP_OK : fault_http_status(fault->code);
+    uint64_t pause_ms = fault->code == FAULT_OVERLOADED ? WAKE_RETRY_OVERLOAD_MS : 0;
+    uint64_t now_ms = http_thread_now_ms(waking->request->thread);
+    if (!wake_retry_record_response(&waking->retry, status, pause_ms, now_ms))
+        waking->refusal = *fault;
+}
+
+/* Does what the response to a follower's PUT would do. */
+static void record_result(struct waking *waking, const struct apply_result *result)
+{
+    if (result->fault.code == FAULT_NONE) send_lease_and_forget(waking->request, waking->name);
+    if (result->fault.code == FAULT_THROTTLED)
+        response_count_throttled(waking->request, waking->service);
+    record_response(waking, &result->fault);
+}
+
+static void on_wake_applied(struct request *request, struct operation *operation)
+{
+    request_hold(request, SHARE_WRITES, 0);
+    record_result(request->waking, &operation->result);
+    if (request->waking->refusal.code != FAULT_NONE) messages_retry(request);
+}
+
+static void submit_wake(struct waking *waking, bool undelivered)
+{
+    struct request *request = waking->request;
+    Brood__KeyRequest worker = BROOD__KEY_REQUEST__INIT;
+    worker.kind = KEY_REQUEST(WAKE);
+    worker.service = waking->service;
+    worker.key = (char *)key_name_key(waking->name);
+    worker.has_visitor = worker.visitor = true;
+    worker.has_undelivered = worker.undelivered = undelivered;
+    Brood__Command *command = COMMAND(KEY_REQUEST, .key_request = &worker);
+    struct apply_result tried;
+    bool writes = needs_write(request, request_read_lock_again(request), command, &tried);
+    request_read_unlock(request);
+    if (writes) {
+        Brood__Caller caller = auth_caller(request);
+        command->caller = &caller;
+        request_hold(request, SHARE_WRITES, 1);
+        proposals_submit(request->thread->plane->proposals,
+                         request_start_operation(request, on_wake_applied), command);
+    } else {
+        record_result(waking, &tried);
+    }
+    apply_result_clear(&tried);
+}
+
+static void on_wake_forwarded(struct request *request, const struct batch_item *response,
+                              const struct call_response *whole)
+{
+    (void)whole;
+    if (response == NULL) return;
+    struct fault fault = {.code = FAULT_NONE};
+    if (response->start[0] != '2') {
+        g_autoptr(cJSON) document = cJSON_Parse(response->body);
+        struct call_problem problem = call_problem_read(document);
+        fault.code = FAULT_UNAVAILABLE; /* unless this version knows the code */
+        for (enum fault_code code = FAULT_INVALID; code < FAULT_CODES; code++)
+            if (g_strcmp0(problem.code, fault_code_name(code)) == 0)
+                fault_set(&fault, code, "", "%s", problem.detail ?: "");
+    }
+    record_response(request->waking, &fault);
+    if (request->waking->refusal.code != FAULT_NONE) messages_retry(request);
+}
+
+static void forward_wake(struct waking *waking, bool undelivered)
+{
+    g_autofree char *key = g_uri_escape_string(key_name_key(waking->name), NULL, false);
+    g_autofree char *target =
+        g_strconcat("/v1/services/", waking->service, "/workers/", key, "?async&visitor",
+                    undelivered ? "&undelivered" : "", NULL);
+    forward_side_write(waking->request, target, on_wake_forwarded);
+}
+
+/* Asks the leader to wake the worker or to keep it awake, unless that was asked a moment ago. A
+ * wake-up is awaited for as long as its leader leads: repeating it would only add to its load. */
+static void send_wake(struct waking *waking, bool is_asleep)
+{
+    struct request *request = waking->request;
+    const struct server_status *status = http_thread_status(request->thread);
+    if (request->batch.outgoing != NULL && waking->term != status->term)
+        request->batch.leave(request);
+    if (request->batch.outgoing != NULL || request->wait.operation != NULL) return;
+    uint64_t now_ms = http_thread_now_ms(request->thread);
+    bool leads = status->leads;
+    waking->term = status->term;
+    if (!wake_retry_is_due(&waking->retry, now_ms)) return;
+    if (!leads && !forward_has_other_leader(request)) return;
+    bool undelivered = wake_retry_is_futile(&waking->retry, is_asleep);
+    wake_retry_record_sent(&waking->retry, is_asleep, now_ms);
+    if (leads) submit_wake(waking, undelivered);
+    else forward_wake(waking, undelivered);
 }
 
 /* Whether the PUT found the worker running, but it fell asleep before the lease reached it. The PUT
@@ -169,7 +249,7 @@ static void free_lease(struct agent_message *lease, const struct link_frame *res
 /* For the proxy and for calls, which repeat their request until they reach the worker. */
 static void send_lease_and_forget(struct request *request, const char *name)
 {
-    const struct state *state = request_read_lock(request);
+    const struct state *state = request_read_lock_again(request);
     const struct child_record *worker = state_child(state, name);
     if (child_serves(worker)) {
         struct agent_message *lease = g_new0(struct agent_message, 1);
@@ -295,15 +375,10 @@ static void submit(struct request *request, Brood__KeyRequest__Kind kind, write_
     if (!request_flag(request, "undelivered", &undelivered)) return;
     worker.has_undelivered = worker.undelivered = undelivered;
     Brood__Command *command = COMMAND(KEY_REQUEST, .key_request = &worker);
-    /* Requests for a running worker, and those beyond a limit, are too frequent for the log. */
     struct apply_result tried;
-    const struct state *state = request_read_lock(request);
-    state_try(state, command, &tried);
-    /* The dry run knows only the time of the last command. */
-    g_autofree char *name = key_name(worker.service, worker.key);
-    bool renews = tried.fault.code == FAULT_NONE && needs_renewal(request, state, name);
+    bool writes = needs_write(request, request_read_lock(request), command, &tried);
     request_read_unlock(request);
-    if (tried.changed || renews || !wakes) request_write(request, command, done);
+    if (writes || !wakes) request_write(request, command, done);
     else if (tried.fault.code != FAULT_NONE) response_refusal(request, &tried);
     else done(request, &tried);
     apply_result_clear(&tried);
@@ -359,12 +434,9 @@ static bool wake(struct request *request, const struct child_record *child, void
         shared_state_done(request->thread->plane->state);
         if (!is_due) return true;
     }
-    if (waking->refusal.code != FAULT_NONE) {
-        *fault = waking->refusal;
-        return false;
-    }
-    send_wake(waking, child == NULL);
-    return true;
+    if (waking->refusal.code == FAULT_NONE) send_wake(waking, child == NULL);
+    *fault = waking->refusal;
+    return fault->code == FAULT_NONE;
 }
 
 static bool check_callee(const struct state *state, const char *service, const char *key,

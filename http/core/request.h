@@ -28,6 +28,7 @@ struct http_thread;
 struct pending_operation;
 struct client_call;
 struct batch_item;
+struct waking;
 
 struct request;
 typedef void request_step(struct request *request);
@@ -189,6 +190,7 @@ struct request {
 
     void *data; /* the handler's: see request_set_data */
     GDestroyNotify data_free;
+    struct waking *waking; /* a part of `data`, if the request waits for a worker */
 
     char *raw;     /* the target as it came, for forwarding */
     char parsed[]; /* holds the strings of `target`, followed by `raw` */

@@ -298,12 +298,11 @@ bool response_problem(struct request *request, enum fault_code code, const char 
     return response_fault(request, &fault);
 }
 
-/* The state machine throttles requests only at the limits of an on-demand service. */
-static void count_throttled(struct request *request)
+void response_count_throttled(struct request *request, const char *service)
 {
-    if (request->dry_run || request->arguments[0] == NULL) return;
+    if (request->dry_run || service == NULL) return;
     const struct state *state = request_read_lock_again(request);
-    refusal_counts_add(request->thread->server->refusal_counts, state, request->arguments[0], false,
+    refusal_counts_add(request->thread->server->refusal_counts, state, service, false,
                        shared_state_steady_ms(request->thread->plane->state));
     request_read_unlock(request);
 }
@@ -315,7 +314,9 @@ void response_refusal(struct request *request, const struct apply_result *result
     Brood__JsonValue object = BROOD__JSON_VALUE__INIT;
 
     if (request->caller.on_fault != NULL) request->caller.on_fault(request, &result->fault);
-    if (result->fault.code == FAULT_THROTTLED) count_throttled(request);
+    /* The state machine throttles requests only at the limits of an on-demand service. */
+    if (result->fault.code == FAULT_THROTTLED)
+        response_count_throttled(request, request->arguments[0]);
     if (result->child != NULL) {
         struct child_view view =
             child_view_acquire_whole(request_read_lock(request), result->child);

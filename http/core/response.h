@@ -42,6 +42,8 @@ void response_text(struct request *request, unsigned status, const char *type, c
 
 /* The fault of a refused command, with the object concerned as a member of the problem. */
 void response_refusal(struct request *request, const struct apply_result *result);
+/* Counts a refusal at a limit of this service, which may be NULL. response_refusal does so too. */
+void response_count_throttled(struct request *request, const char *service);
 /* Returns false, so that a check can end with `return response_fault(…)`. */
 bool response_fault(struct request *request, const struct fault *fault);
 /* For a caller that adds a member to problem_from_fault, such as the child that has the name. */

@@ -8,6 +8,8 @@
 #include <string.h>
 
 #define GATHER_MS 5 /* the longest that a batch waits for the response to the previous one */
+#define CALL_GATHER_MS                                                                             \
+    100 /* the same for the wake-ups of calls, whose starts keep a machine busy */
 #define ITEM_BODY_BYTES_MAX ((size_t)16 * 1024)
 #define FULL_BYTES (LIMIT_BODY_BYTES / 4)
 
@@ -24,13 +26,23 @@ struct outgoing_batch {
     uv_timer_t timer;
 };
 
+/* The leader responds to it at the commit. */
+static bool is_wake_for_visitor(const struct request *request)
+{
+    bool is_async = false, is_visitor = false;
+    target_flag(&request->target, "async", &is_async, &(struct fault){0});
+    target_flag(&request->target, "visitor", &is_visitor, &(struct fault){0});
+    return request->route->wakes_worker && is_async && is_visitor;
+}
+
 bool batch_accepts(const struct request *request)
 {
     const struct route *route = request->route;
     if (route->where != ON_LEADER || route->method == HTTP_GET || route->receive != NULL)
         return false;
-    if (route->right != RIGHT_DEPLOY && route->right != RIGHT_OPERATE) return false;
-    if (request->target.parameter_count > 0 || route_always_waits(route)) return false;
+    bool is_plain = (route->right == RIGHT_DEPLOY || route->right == RIGHT_OPERATE) &&
+                    request->target.parameter_count == 0 && !route_always_waits(route);
+    if (!is_plain && !is_wake_for_visitor(request)) return false;
     const GString *body = request->body;
     return body == NULL || (body->len <= ITEM_BODY_BYTES_MAX && strlen(body->str) == body->len);
 }
@@ -92,9 +104,11 @@ static struct outgoing_batch *batch_for(const struct request *request)
 {
     struct http_thread *thread = request->thread;
     const char *leader = http_thread_status(thread)->leader_http;
+    bool is_of_call = request->route->delivers;
     g_autofree char *key =
-        g_strjoin(" ", leader, request->caller.from, request->caller.hash,
-                  http_method_name(request->method), request->route->pattern, NULL);
+        is_of_call ? g_strdup(leader)
+                   : g_strjoin(" ", leader, request->caller.from, request->caller.hash,
+                               http_method_name(request->method), request->route->pattern, NULL);
     struct outgoing_batch *newest = g_hash_table_lookup(thread->newest_batches, key);
     if (newest != NULL && has_capacity(newest)) return newest;
 
@@ -105,7 +119,8 @@ static struct outgoing_batch *batch_for(const struct request *request)
     batch->body = g_string_new(NULL);
     uv_timer_init(&thread->loop, &batch->timer);
     batch->timer.data = batch;
-    uv_timer_start(&batch->timer, transmit, newest != NULL ? GATHER_MS : 0, 0);
+    uint64_t gather_ms = is_of_call ? CALL_GATHER_MS : GATHER_MS;
+    uv_timer_start(&batch->timer, transmit, newest != NULL ? gather_ms : 0, 0);
     g_hash_table_replace(thread->newest_batches, batch->key, batch);
     return batch;
 }

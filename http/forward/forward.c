@@ -4,7 +4,6 @@
 #include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
-#include "http/forward/batch_sender.h"
 #include "lib/base/decimal.h"
 #include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
@@ -215,7 +214,7 @@ static uint64_t longest_ms(const struct request *request)
     return FORWARD_MS + MAX(wait_ms + wait_ms / 16, timeout_ms);
 }
 
-static bool another_leads(struct request *request)
+bool forward_has_other_leader(struct request *request)
 {
     const struct server_status *status = http_thread_status(request->thread);
     return status->leader_http[0] != '\0' && status->leader_id != 0 &&
@@ -264,21 +263,36 @@ static GPtrArray *headers_for_leader(struct request *request, bool as_server)
     return headers;
 }
 
+/* `headers` are those of headers_for_leader. They are changed, and the item borrows them. */
+static void add_headers(struct batch_item *item, GPtrArray *headers)
+{
+    for (char **line = (char **)headers->pdata; *line != NULL; line++) {
+        char *separator = strstr(*line, ": ");
+        *separator = '\0';
+        batch_item_add_header(item, *line, separator + strlen(": "));
+    }
+    batch_item_add_header(item, ORIGIN_PROGRAM_HEADER, "1");
+}
+
 static void send_in_batch(struct request *request)
 {
     struct batch_item item = {.start = http_method_name(request->method),
                               .target = request->raw,
                               .body = request->body != NULL ? request->body->str : ""};
     g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
-    for (char **line = (char **)headers->pdata; *line != NULL; line++) {
-        char *separator = strstr(*line, ": ");
-        *separator = '\0';
-        batch_item_add_header(&item, *line, separator + strlen(": "));
-    }
-    batch_item_add_header(&item, ORIGIN_PROGRAM_HEADER, "1");
+    add_headers(&item, headers);
     request->waited = true;
     request->caller.audited = true; /* by the leader */
     batch_send(request, &item, on_batch_done);
+}
+
+void forward_side_write(struct request *request, const char *target, batch_done *done)
+{
+    struct batch_item item = {.start = "PUT", .target = target, .body = ""};
+    g_autoptr(GPtrArray) headers =
+        headers_for_leader(request, request->route->right == RIGHT_AGENT);
+    add_headers(&item, headers);
+    batch_send(request, &item, done);
 }
 
 /* After a response, the rest of the body is dropped, so that the client can receive it. */
@@ -340,7 +354,7 @@ bool forward_verify_token(struct request *request, uint64_t timeout_ms,
                           void (*done)(struct call_response *response, void *request))
 {
     const struct server_status *status = http_thread_status(request->thread);
-    if (!another_leads(request)) return false;
+    if (!forward_has_other_leader(request)) return false;
     g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
     const struct call_request call = {.method = "GET",
                                       .server = status->leader_http,
@@ -355,8 +369,7 @@ bool forward_verify_token(struct request *request, uint64_t timeout_ms,
 
 struct client_call *forward_side_request(struct request *request, struct call_request call)
 {
-    g_autoptr(GPtrArray) headers =
-        headers_for_leader(request, request->route->right == RIGHT_AGENT);
+    g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
     call.server = http_thread_status(request->thread)->leader_http;
     call.headers = (const char *const *)headers->pdata;
     if (call.server[0] == '\0') return NULL;
@@ -429,7 +442,7 @@ static void forward_to_leader(struct request *request)
 {
     const struct server_status *status = http_thread_status(request->thread);
 
-    if (!another_leads(request) && !status->failed && wait_for_leader(request)) return;
+    if (!forward_has_other_leader(request) && !status->failed && wait_for_leader(request)) return;
     if (status->leader_http[0] == '\0' || status->leader_id == 0) {
         response_problem(request, FAULT_NO_LEADER, "",
                          status->failed ? "no leader is known, and this server has failed: %s"
@@ -458,7 +471,7 @@ void forward_unconfirmed_read(struct request *request)
         if (wait_for_leader(request)) return;
         response_problem(request, FAULT_NO_LEADER, "",
                          "no quorum has confirmed that this server is the leader");
-    } else if (request->route->cannot_forward && another_leads(request)) {
+    } else if (request->route->cannot_forward && forward_has_other_leader(request)) {
         if (!status->failed && request_age_ms(request) < CATCH_UP_MS) {
             request_pause(request, LEADER_POLL_MS, request->dispatch);
             return;

@@ -3,6 +3,7 @@
 #define BROOD_HTTP_FORWARD_FORWARD_H
 
 #include "http/core/request.h"
+#include "http/forward/batch_sender.h"
 #include "lib/client/call.h"
 
 #define FORWARD_MS 15000 /* the timeout, besides what the request itself may wait for */
@@ -29,9 +30,14 @@ void forward_on_leader(struct http_thread *thread);
  * other server is known to lead. */
 bool forward_verify_token(struct request *request, uint64_t timeout_ms,
                           void (*done)(struct call_response *response, void *request));
-/* Sends `call` to the leader, which may be this server, while `request` stays here. It has the
- * credentials of the request, or those of this server if the request is an agent's. Returns as
- * call_send does, or NULL if no leader is known. */
+/* Whether another server is known to lead. */
+bool forward_has_other_leader(struct request *request);
+/* Sends that leader a PUT without a body by batch_send, while `request` stays here. It has the
+ * credentials of the request, or those of this server if the request is an agent's. */
+void forward_side_write(struct request *request, const char *target, batch_done *done);
+/* Sends `call` to the leader, which may be this server, with the credentials of `request`, which
+ * stays here. Returns as call_send does, or NULL if no leader is known. Each call in progress needs
+ * a connection, so the caller limits their number. */
 struct client_call *forward_side_request(struct request *request, struct call_request call);
 
 #endif

@@ -43,6 +43,7 @@ from tests.bench import start_figures  # noqa: F401
 from tests.bench import tls_figures  # noqa: F401
 from tests.bench import usage_figures  # noqa: F401
 from tests.bench import user_figures  # noqa: F401
+from tests.bench import wake_figures  # noqa: F401
 from tests.bench import bench as shared
 from tests.bench.bench import (
     GROUPS,
