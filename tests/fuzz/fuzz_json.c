@@ -2,6 +2,7 @@
  * shown and read again. Built with fuzz_main.c by default; with clang's -fsanitize=fuzzer it needs
  * no other file. */
 #include "lib/base/message.h"
+#include "lib/model/inbox.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/spec/spec.h"
@@ -74,6 +75,37 @@ static void check_spec(Brood__ChildSpec *spec)
     brood__child_spec__free_unpacked(again, NULL);
 }
 
+/* An inbox that was accepted stays valid, whatever accepted operations do to it. */
+static void check_inbox(const Brood__InboxPart *part, Brood__InboxOperation *const *operations,
+                        size_t count)
+{
+    if (part == NULL || !inbox_part_check(part, NULL)) return;
+    g_autoptr(inbox_scope) inbox = inbox_copy(NULL);
+    inbox_take_part(inbox, part);
+    EACH_INDEXED (const Brood__InboxOperation, operation, count, operations[operation_index]) {
+        if (!inbox_operation_check(operation, NULL) || operation->kind == INBOX_OPERATION(SEND))
+            continue;
+        message_autofree Brood__InboxMessage *response = NULL;
+        inbox_apply(inbox, operation, 1, &response);
+        if (response != NULL) inbox_append(inbox, response, part->index, 1);
+    }
+    inbox_due_ms(inbox);
+    message_autofree Brood__InboxPart *again = inbox_part_new(inbox, 0, part->index);
+    g_assert(again->n_messages == inbox_count(inbox) && inbox_part_check(again, NULL));
+}
+
+static void check_report(const Brood__AgentReport *report)
+{
+    EACH_REPEATED (const Brood__StateRequest, request, report, states)
+        check_inbox(request->inbox, request->operations, request->n_operations);
+}
+
+static void check_assignments(const Brood__Assignments *assignments)
+{
+    EACH_REPEATED (const Brood__StateResponse, response, assignments, states)
+        check_inbox(response->inbox, NULL, 0);
+}
+
 static void read_message(const ProtobufCMessageDescriptor *type, const cJSON *tree)
 {
     struct fault fault = {.code = FAULT_NONE};
@@ -84,6 +116,8 @@ static void read_message(const ProtobufCMessageDescriptor *type, const cJSON *tr
     }
     show(message);
     if (type == &brood__child_spec__descriptor) check_spec((Brood__ChildSpec *)message);
+    if (type == &brood__agent_report__descriptor) check_report((Brood__AgentReport *)message);
+    if (type == &brood__assignments__descriptor) check_assignments((Brood__Assignments *)message);
     protobuf_c_message_free_unpacked(message, NULL);
 }
 

@@ -9,6 +9,7 @@ tests_unit_lib_model_test_model_SOURCES = tests/unit/lib/model/test_model.c test
 	tests/unit/lib/model/test_restart_policy.c tests/unit/lib/model/test_saved_files.c tests/unit/lib/model/test_state_patch.c \
 	tests/unit/lib/model/test_constraint.c tests/unit/lib/model/test_secrets.c tests/unit/lib/model/test_signals.c tests/unit/lib/model/test_message_check.c \
 	tests/unit/lib/model/test_arena.c tests/unit/lib/model/test_json_text.c tests/unit/lib/model/test_json_tree.c \
+	tests/unit/lib/model/test_inbox.c \
 	tests/unit/lib/model/test_lease_parameters.c tests/lib/lease_parameters.c tests/lib/lease_parameters.h
 tests_unit_lib_model_test_model_LDADD = $(MODEL_LIBS) $(CHECK_LIBS)
 endif

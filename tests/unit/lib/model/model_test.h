@@ -43,6 +43,7 @@ Suite *cron_suite(void);
 Suite *restart_policy_suite(void);
 Suite *saved_files_suite(void);
 Suite *state_patch_suite(void);
+Suite *inbox_suite(void);
 Suite *signals_suite(void);
 Suite *pattern_suite(void);
 Suite *secrets_suite(void);

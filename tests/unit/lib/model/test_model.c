@@ -53,6 +53,7 @@ int main(void)
     srunner_add_suite(runner, restart_policy_suite());
     srunner_add_suite(runner, saved_files_suite());
     srunner_add_suite(runner, state_patch_suite());
+    srunner_add_suite(runner, inbox_suite());
     srunner_add_suite(runner, signals_suite());
     srunner_add_suite(runner, pattern_suite());
     srunner_add_suite(runner, secrets_suite());
