@@ -1,6 +1,7 @@
 const brood = require('brood');
 
-brood.run({
+/** @type {brood.Options<{ balance: number }>} */
+const bank = {
   state: { balance: 0 },
   onCall(worker, { to, amount = 0 }) {
     if (to === undefined) return (worker.state.balance += amount);
@@ -10,10 +11,12 @@ brood.run({
     worker.send('bank', { amount }, { key: to });
     return (worker.state.balance -= amount);
   },
-  onUndelivered(worker, message, error) {
-    if (error.delivered === 'unknown') throw error; // brood status reports it
+  onUndelivered(worker, message) {
     worker.state.balance += message.body.amount;
   },
   // The first release stored only a number.
   migrate: (stored) => (typeof stored === 'number' ? { balance: stored } : stored),
-});
+};
+
+module.exports = bank;
+if (require.main === module) brood.run(bank);

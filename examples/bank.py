@@ -14,8 +14,6 @@ def handle(worker, request):
 
 
 def refund(worker, message, error):
-    if error.delivered == "unknown":
-        raise error  # brood status reports it
     worker.state["balance"] += message.body["amount"]
 
 
@@ -23,4 +21,5 @@ def migrate(stored):  # the first release stored only a number
     return stored if isinstance(stored, dict) else {"balance": stored}
 
 
-brood.run(handle, state={"balance": 0}, on_undelivered=refund, migrate=migrate)
+if __name__ == "__main__":
+    brood.run(handle, state={"balance": 0}, on_undelivered=refund, migrate=migrate)

@@ -4,7 +4,7 @@ dist_examples_DATA = examples/examples.json examples/web.json examples/exiting-w
 	examples/crash-looper.json examples/rest-for-one.json examples/stubborn.json examples/floating-ip.yaml \
 	examples/notify-chat.yaml examples/notify-mail.yaml \
 	examples/counter.py examples/counter.js examples/timer.py examples/bank.py examples/bank.js \
-	examples/notes.py examples/notes.js \
+	examples/notes.py examples/notes.js examples/test_bank.py examples/bank.test.js \
 	examples/hello.c examples/hello.py examples/hello.sh examples/hello.js
 recipesdir = $(examplesdir)/daemons
 dist_recipes_DATA = examples/daemons/gunicorn.yaml examples/daemons/haproxy.yaml examples/daemons/mariadb.yaml \

@@ -61,6 +61,7 @@ void brood_close(struct brood *brood)
     if (brood == NULL) return;
     close(brood->fd);
     free(brood->input.text.bytes);
+    free(brood->sender);
     free(brood->open_calls.items);
     free(brood->awaited.items);
     free(brood->new_state);
@@ -83,6 +84,11 @@ void brood_event_clear(struct brood_event *event)
 {
     free(event->value);
     event->value = NULL;
+}
+
+const char *brood_sender(const struct brood *brood)
+{
+    return brood->sender;
 }
 
 /* Returns the ',' or '}' that ends the object member at `at`, or NULL if the line is truncated. */
@@ -124,9 +130,10 @@ static enum brood_kind kind_of(const char *type, bool has_id, bool failed)
 /* Splits a line in place; the agent writes no white space between members. A JSON parser would
  * round numbers and reject some valid values. Returns 1, -1 if out of memory, or 0 if the line is
  * not a message, such as a partial line whose writer died. */
-static int parse(char *line, struct brood_event *event)
+static int parse(struct brood *brood, char *line, struct brood_event *event)
 {
     const char *type = NULL, *id = "0", *send_id = "0", *alarm_at = "0", *value = NULL;
+    const char *sender = NULL;
     bool failed = false;
     for (bool more = *line == '{'; more;) {
         char *member = line + 1;
@@ -136,6 +143,7 @@ static int parse(char *line, struct brood_event *event)
         *line = '\0';
         match(member, "\"type\":", &type);
         match(member, "\"id\":", &id);
+        match(member, "\"from\":\"", &sender);
         match(member, "\"send_id\":", &send_id);
         match(member, "\"alarm_at\":", &alarm_at);
         match(member, "\"at\":", &alarm_at);
@@ -145,6 +153,9 @@ static int parse(char *line, struct brood_event *event)
         failed |= match(member, "\"error\":", &value);
     }
     if (type == NULL) return 0;
+    free(brood->sender);
+    brood->sender = sender != NULL ? strndup(sender, strcspn(sender, "\"")) : NULL;
+    if (sender != NULL && brood->sender == NULL) return -1;
     event->id = strtoull(id, NULL, 10);
     event->request_id = strtoull(send_id, NULL, 10);
     event->alarm_at_ms = strtoll(alarm_at, NULL, 10);
@@ -216,8 +227,9 @@ static bool note_event(struct brood *brood, struct brood_event *event)
     if (is_outcome && !libbrood_ids_remove(&brood->awaited, event->id)) event->kind = BROOD_OTHER;
     if (event->request_id != 0 && !libbrood_ids_remove(&brood->awaited, event->request_id))
         event->request_id = 0;
-    bool is_call = event->kind == BROOD_CALL || event->kind == BROOD_UNDELIVERED;
-    return !is_call || libbrood_ids_add(&brood->open_calls, event->id);
+    bool needs_reply =
+        event->kind == BROOD_CALL || event->kind == BROOD_ALARM || event->kind == BROOD_UNDELIVERED;
+    return !needs_reply || libbrood_ids_add(&brood->open_calls, event->id);
 }
 
 static char *find_line_end(const struct input *input)
@@ -254,7 +266,7 @@ static int next_event(struct brood *brood, struct brood_event *event)
         if (!remove_until(brood, (size_t)(end + 1 - input->text.bytes))) return -1;
         input->start = input->removed;
         *end = '\0';
-        int parsed = input->is_skipping ? 0 : parse(line, event);
+        int parsed = input->is_skipping ? 0 : parse(brood, line, event);
         input->is_skipping = false;
         if (parsed != 0) return parsed;
     }

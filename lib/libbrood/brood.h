@@ -36,14 +36,14 @@ enum brood_kind {
                             Respond with brood_resume, brood_restart or brood_ignore */
     BROOD_END_HANDOFF,   /* value: the stored state. If there is one, this is the first event */
     BROOD_RESOLVE_CONFLICT, /* value: the state of another process that ran under this name */
-    BROOD_RESULT,           /* value: the reply to the brood_call with this id */
-    BROOD_FAILURE,          /* that call has failed, or its reply is lost; value: {"code", "detail",
-                               "delivered", "error"} */
-    BROOD_ALARM,       /* the alarm is due; it is repeated until you respond with brood_reply */
-    BROOD_SAVED,       /* the brood_save with this id has been committed */
-    BROOD_UNDELIVERED, /* a message or a stored call was refused; value: {"to", "key", "body",
-                          "error"}. Respond with brood_reply */
-    BROOD_OTHER,       /* from a later version; ignore it */
+    BROOD_RESULT,           /* value: the reply to the brood_call or brood_read with this id */
+    BROOD_FAILURE,          /* it has no reply, but may have or have had an effect; value: {"code",
+                               "detail", "delivered", "error"} */
+    BROOD_ALARM,            /* the alarm is due; respond with brood_reply */
+    BROOD_SAVED,            /* the brood_save with this id has been committed */
+    BROOD_UNDELIVERED,      /* a message or a call has had no effect; value: {"to", "key", "body",
+                               "error"}. Respond with brood_reply */
+    BROOD_OTHER,            /* from a later version; ignore it */
 };
 struct brood_event {
     enum brood_kind kind;
@@ -53,10 +53,13 @@ struct brood_event {
     int64_t alarm_at_ms; /* BROOD_END_HANDOFF and BROOD_ALARM: the stored alarm, or 0 */
 };
 /* Waits up to `timeout_ms` (-1: forever) for the next event. Returns 1 if `event` was filled
- * (release it with brood_event_clear), 0 if no event arrived, or -1 with errno if the channel is
- * closed (ECONNRESET) or broken, or if the stored state has been missed (EPROTO). */
+ * (release it with brood_event_clear), 0 after the timeout or a signal, or -1 with errno if the
+ * channel is closed (ECONNRESET) or broken, or if the stored state has been missed (EPROTO). */
 int brood_receive(struct brood *brood, struct brood_event *event, int timeout_ms);
 void brood_event_clear(struct brood_event *event);
+/* The name of the child whose brood_send or brood_call is the last event, such as "bank/alice";
+ * otherwise NULL. Borrowed until the next event. */
+const char *brood_sender(const struct brood *brood);
 
 /* Each returns 0, or -1 with errno. EMSGSIZE means that a value is larger than BROOD_BODY_MAX:
  * the call or hand-off then fails at once, and the channel stays usable. `body` and `state` must be
@@ -70,7 +73,10 @@ int brood_ignore(struct brood *brood, const struct brood_event *handoff);
  *
  * The following functions prepare changes. The next brood_reply, brood_call or brood_save sends
  * them, and they are committed together before that reply or call leaves the node. If they are
- * refused, brood restarts this process from the stored state. */
+ * refused, brood restarts this process from the stored state.
+ *
+ * A commit consumes the calls, alarms and undelivered messages that have been received and not
+ * answered: if the process dies before it replies, they do not come again. */
 
 /* The state with these changes, borrowed until it changes; NULL if there is none. */
 const char *brood_state(const struct brood *brood);
@@ -80,19 +86,17 @@ const char *brood_state(const struct brood *brood);
 int brood_set_state(struct brood *brood, const char *state);
 /* Replaces the alarm. `at_ms` is in milliseconds since 1970; 0 cancels the alarm. */
 void brood_set_alarm(struct brood *brood, int64_t at_ms);
-/* Deletes this worker's key, with its state and files, once its messages are delivered. A change
- * before then keeps the key, so also set the state that a new key would have. */
+/* Deletes this worker's key, with its state and files. Its messages are still delivered, and later
+ * changes are refused. */
 void brood_delete_key(struct brood *brood);
 
 struct brood_request {
-    uint64_t id;      /* for brood_call: chosen by the caller, from 1 to 2^53 - 1 */
-    const char *to;   /* the name of a child or of an on-demand service */
-    const char *key;  /* selects a worker of that service; NULL for a child */
-    const char *body; /* JSON, unlike the other strings */
-    /* For brood_call: with either of these, the call is not stored, and does not keep a repeat of
-     * the calls in progress from being delivered. */
-    unsigned timeout_ms;
-    const char *idempotency_key;
+    uint64_t id;         /* unless for brood_send: chosen by the caller, from 1 to 2^53 - 1 */
+    const char *to;      /* the name of a child or of an on-demand service */
+    const char *key;     /* selects a worker of that service; NULL for a child */
+    const char *body;    /* JSON, unlike the other strings */
+    unsigned timeout_ms; /* unless for brood_send: at most 600,000; 0: the default */
+    const char *idempotency_key; /* only for brood_read; may be NULL */
 };
 /* Adds a message. It is stored with the state, and delivered once, in order, even if this process
  * dies. If its recipient refuses it, it comes back as BROOD_UNDELIVERED. Returns 0, or -1 with
@@ -108,9 +112,13 @@ void brood_set_error(struct brood *brood, const char *code, const char *detail);
  * that id. Returns as brood_reply. */
 int brood_save(struct brood *brood, uint64_t id);
 /* Sends the changes, and a message whose reply is wanted: BROOD_RESULT or BROOD_FAILURE follows
- * with the request's id. The refusal of a stored call arrives as BROOD_UNDELIVERED instead. A call
- * that is not stored has no outcome if the agent crashes. Returns as brood_reply. */
+ * with the request's id. A refusal arrives as BROOD_UNDELIVERED instead. By default, there is no
+ * timeout. After one, the call still takes effect once, or comes back as BROOD_UNDELIVERED. Returns
+ * as brood_reply, or -1 with EINVAL, and without sending anything, if the request is invalid. */
 int brood_call(struct brood *brood, const struct brood_request *request);
+/* Like brood_call, for a request that changes nothing. It is faster, because it is not stored. A
+ * refusal is a BROOD_FAILURE, and there is no outcome if the agent crashes. */
+int brood_read(struct brood *brood, const struct brood_request *request);
 
 /* ---- or a loop with callbacks, each of which may be NULL */
 
@@ -126,7 +134,7 @@ struct brood_callbacks {
      * program that reads brood_state in each callback does not need it. */
     void (*end_handoff)(const char *state, void *data);
     void (*resolve_conflict)(const char *state, void *data);
-    /* The outcome of a brood_call: `value` is the reply if `ok`, and otherwise the error. If this
+    /* The outcome of a call or read: `value` is the reply if `ok`, and otherwise the error. If this
      * callback uses brood_set_error after a refusal, the message goes on to `undelivered`. */
     void (*result)(uint64_t id, bool ok, const char *value, void *data);
     void (*alarm)(void *data);

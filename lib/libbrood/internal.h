@@ -32,7 +32,7 @@ struct input {
 /* Changes of the alarm and the key, and further objects of a line, each after a comma. */
 struct changes {
     bool has_alarm, deletes_key;
-    bool has_message; /* for the outbox */
+    bool has_message; /* that is stored */
     int64_t alarm_at_ms;
     struct text objects;
     size_t object_count;
@@ -43,7 +43,8 @@ struct brood {
     int fd;
     struct input input;
     bool awaits_state; /* it has been announced */
-    /* The calls that were received, and that the agent does not know to be answered or begun. */
+    char *sender;      /* of the last event, or NULL */
+    /* The lines that need a reply, and that the agent does not know to be answered or begun. */
     struct ids open_calls;
     struct ids awaited; /* of the program's own calls, whose outcome a new agent may repeat */
 

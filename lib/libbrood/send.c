@@ -9,6 +9,7 @@
 
 #define CODE_BYTES 64
 #define DETAIL_BYTES 1000
+#define TIMEOUT_MS_MAX 600000
 
 static int fail_with(int error)
 {
@@ -74,7 +75,7 @@ static void add_request(struct changes *changes, const char *type, uint64_t id,
     changes->has_message |= strcmp(type, "send") == 0;
     libbrood_text_add_string(&changes->objects, ",\"to\":", request->to, SIZE_MAX);
     libbrood_text_add_string(&changes->objects, ",\"key\":", request->key, SIZE_MAX);
-    if (strcmp(type, "call") == 0) {
+    if (id != 0) {
         libbrood_text_add_string(&changes->objects,
                                  ",\"idempotency_key\":", request->idempotency_key, SIZE_MAX);
         if (request->timeout_ms != 0)
@@ -244,12 +245,23 @@ int brood_save(struct brood *brood, uint64_t id)
     return flush(brood, id);
 }
 
+static int send_request(struct brood *brood, const char *type, const struct brood_request *request)
+{
+    if (request->id == 0 || request->timeout_ms > TIMEOUT_MS_MAX) return fail_with(EINVAL);
+    if (!libbrood_ids_add(&brood->awaited, request->id)) return fail_with(ENOMEM);
+    add_request(&brood->prepared, type, request->id, request);
+    return brood_save(brood, 0);
+}
+
 int brood_call(struct brood *brood, const struct brood_request *request)
 {
-    if (!libbrood_ids_add(&brood->awaited, request->id)) return fail_with(ENOMEM);
-    bool is_stored = request->timeout_ms == 0 && request->idempotency_key == NULL;
-    add_request(&brood->prepared, is_stored ? "send" : "call", request->id, request);
-    return brood_save(brood, 0);
+    if (request->idempotency_key != NULL) return fail_with(EINVAL);
+    return send_request(brood, "send", request);
+}
+
+int brood_read(struct brood *brood, const struct brood_request *request)
+{
+    return send_request(brood, "call", request);
 }
 
 int brood_reply(struct brood *brood, const struct brood_event *call, const char *body)

@@ -13,9 +13,14 @@
 export interface Worker<State> {
   /** The worker's key; undefined unless its service has `count: on_demand`. */
   readonly key: string | undefined;
+  /** The child whose `send` or `call` is being handled, such as "bank/alice". Not for a client or a `read`. */
+  readonly sender: string | undefined;
   /** The stored state, which is JSON data of at most 64 KiB. Change it, or assign another. */
   state: State;
-  /** When `onAlarm` is due, as by Date.now(). null cancels the alarm. */
+  /**
+   * When `onAlarm` is due, as by Date.now(). null cancels the alarm, and so does the first commit of
+   * `onAlarm`, unless that sets it again.
+   */
   alarm: number | null;
   /**
    * Sends a message to the child or service `to`, which `may_call` must list. It is stored with the
@@ -25,17 +30,19 @@ export interface Worker<State> {
   send(to: string, body: unknown, options?: { key?: string }): void;
   /**
    * Like `send`, but resolves to the reply, or rejects with a CallError. What the handler has done so
-   * far is committed first, and other handlers run until the reply has arrived. If the handler fails
-   * after a CallError, or its process dies, the message goes to `onUndelivered`.
+   * far is committed first, and other handlers run until the reply has arrived. If the call is refused
+   * and the handler does not commit after that, it goes to `onUndelivered`.
    *
-   * With `timeoutMs`, the call is for reading: it is not stored, and does not keep a repeat of the
-   * handler's own call from running.
+   * After `timeoutMs`, the handler goes on without the reply. The call still takes effect once, or goes
+   * to `onUndelivered`.
    */
   call<Reply = any>(to: string, body: unknown, options?: { key?: string; timeoutMs?: number }): Promise<Reply>;
   /**
-   * Deletes this key, with its state and files, after the handler has returned and its messages are
-   * delivered. Until then it has the state of a new key, and a change keeps it.
+   * Like `call`, for a request that changes nothing. It is faster, because it is not stored. It may be
+   * lost, and is made again if the handler is repeated. The default timeout is 5 seconds.
    */
+  read<Reply = any>(to: string, body: unknown, options?: { key?: string; timeoutMs?: number }): Promise<Reply>;
+  /** Deletes this key, with its state and files, when the handler returns. Its messages are still delivered. */
   delete(): void;
 }
 
@@ -67,7 +74,11 @@ export interface Connection<State> {
   transaction<Result>(handler: (worker: Worker<State>) => Result | Promise<Result>): Promise<Result>;
 }
 
-/** Connects to brood, and runs the handlers until brood stops the process. */
+/**
+ * Connects to brood, and runs the handlers until brood stops the process. On SIGTERM, it lets those finish
+ * that do not await a call, and exits. If there are other listeners, the process ends as it would without
+ * this library.
+ */
 export function run<State = null>(options: Options<State>): Connection<State>;
 
 /** Throw it to refuse a call. The caller gets its message and `code`, with the status 422. */
@@ -78,6 +89,10 @@ export class BroodError extends Error {
 
 /** A call or a message has failed. `code` is that of the recipient's error, or else brood's. */
 export class CallError extends BroodError {
-  private constructor();
-  delivered: 'no' | 'yes' | 'unknown';
+  constructor(message: string, code?: string, delivered?: CallError['delivered']);
+  /**
+   * Whether it has reached a handler: 'partly' if that has committed a part of its work and then failed,
+   * and 'unknown' after a timeout.
+   */
+  delivered: 'no' | 'yes' | 'partly' | 'unknown';
 }

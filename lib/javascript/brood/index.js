@@ -7,7 +7,7 @@ const process = require('node:process');
 const { setImmediate, setTimeout, clearTimeout } = require('node:timers');
 
 const VALUE_BYTES = 64 * 1024; // of a state, a body or a reply
-const MESSAGES_BYTES = 96 * 1024; // of one commit, so that they fit into the outbox
+const MESSAGES_BYTES = 96 * 1024; // of one commit
 const MESSAGE_OVERHEAD_BYTES = 64;
 const DETAIL_CHARACTERS = 1000;
 // A line is written when it reaches one of these, or when no handler is ready to run.
@@ -15,7 +15,9 @@ const BATCH_BYTES = 32 * 1024;
 const BATCH_OBJECTS = 256;
 const BATCH_MS = 2;
 const BACKLOG = 512; // handlers that wait for their turn, beyond which the channel is not read
-const RESULT_MARGIN_MS = 5000; // the result of a call with a timeout is lost if the agent crashes
+const READ_TIMEOUT_MS = 5000;
+const TIMEOUT_MS_MAX = 600_000;
+const RESULT_MARGIN_MS = 5000; // an agent that crashes forgets the timeouts of calls
 
 class BroodError extends Error {
   constructor(message, code = 'rejected') {
@@ -26,11 +28,15 @@ class BroodError extends Error {
 }
 
 class CallError extends BroodError {
-  constructor(failure) {
-    super(failure.detail, typeof failure.error?.code === 'string' ? failure.error.code : failure.code);
-    this.delivered = failure.delivered;
-    this.isRefusal = failure.code === 'rejected';
+  constructor(message, code = 'rejected', delivered = 'yes') {
+    super(message, code);
+    this.delivered = delivered;
   }
+}
+
+function callError({ code, detail, delivered, error }) {
+  const result = new CallError(detail, typeof error?.code === 'string' ? error.code : code, delivered);
+  return Object.assign(result, { isRefusal: code === 'rejected' });
 }
 
 // ---- values
@@ -113,46 +119,74 @@ function recipient(to, options) {
 
 class Run {
   hasTurn = false;
-  results = []; // of the calls that it is about to await
+  results = []; // of the calls that it awaits
+  resume = null; // to call when it has all results, or has made a further call
   resumed = null; // a promise, while it awaits calls
   refusals = []; // lines "undelivered" that it has yet to handle
   messages = [];
   alarm = undefined; // unchanged
   deletes = false;
   confirmed = null; // a promise, once it has deleted the key
+  firedAlarm = null; // alarmChanges, until it has cleared its alarm
 
-  constructor(connection, callId) {
+  constructor(connection, line = {}) {
     this.connection = connection;
-    this.callId = callId; // until the agent knows that a part of that call is stored
+    this.sender = line.from;
+    this.lineId = line.id; // until its first commit has consumed that line
   }
 
   checkTurn() {
     if (this.hasTurn) return this.connection;
-    throw new Error(this.resumed ? 'a call is still in progress: await it, and use its own timeoutMs' : 'the handler has returned');
+    throw new Error(this.resumed ? 'a call is still in progress: await it, or give it timeoutMs' : 'the handler has returned');
   }
 
   addMessage(head, body) {
     this.messages.push(`${JSON.stringify(head).slice(0, -1)},"body":${encodeValue(body, 'message')}}`);
   }
 
-  async awaitResults() {
-    await null; // so that the other calls of a Promise.all are made first
-    const results = this.results.splice(0);
-    try {
-      this.connection.commit(this, false);
-    } catch (error) {
-      this.connection.rollBack(this);
-      for (const result of results) result.forget();
-      this.resumed = null;
-      throw error;
+  async request(head, body, timeoutMs) {
+    const connection = this.resumed === null ? this.checkTurn() : this.connection;
+    head.id = ++connection.lastId;
+    if (timeoutMs !== undefined) {
+      if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX)) throw new RangeError('timeoutMs must be from 1 to 600000');
+      head.timeout_ms = Math.ceil(timeoutMs);
     }
-    this.connection.suspended++;
-    this.connection.leaveTurn(this);
-    const lines = await Promise.all(results.map((result) => result.line));
-    this.refusals.push(...lines.filter((line) => line.type === 'undelivered'));
-    await this.connection.takeTurn(this);
-    this.connection.suspended--;
-    this.resumed = null;
+    this.addMessage(head, body);
+    const result = connection.expectResult(head.id, head.timeout_ms);
+    this.results.push(result);
+    result.line.then((line) => line.type === 'undelivered' && (result.refusal = line));
+    this.resume?.();
+    await (this.resumed ??= this.awaitResults());
+    const line = await result.line;
+    if (line.type === 'undelivered') throw callError(line.body.error);
+    if (line.error !== undefined) throw callError(line.error);
+    return line.body;
+  }
+
+  // Commits the calls, and lets other handlers run until all of them have their results.
+  async awaitResults() {
+    await new Promise((resolve) => setImmediate(resolve)); // the other branches of a Promise.all go first
+    const { connection, results } = this;
+    try {
+      while (this.messages.length > 0) {
+        connection.commit(this, false);
+        connection.suspended++;
+        connection.leaveTurn(this);
+        await new Promise((resolve) => {
+          this.resume = resolve;
+          Promise.all(results.map((result) => result.line)).then(resolve);
+        });
+        await connection.takeTurn(this);
+        connection.suspended--;
+      }
+    } catch (error) {
+      for (const result of results) result.forget();
+      connection.rollBack(this);
+      throw error;
+    } finally {
+      this.refusals.push(...results.flatMap((result) => result.refusal ?? []));
+      Object.assign(this, { results: [], resume: null, resumed: null });
+    }
   }
 }
 
@@ -165,6 +199,10 @@ class Worker {
 
   get key() {
     return process.env.BROOD_KEY;
+  }
+
+  get sender() {
+    return this.#run.sender;
   }
 
   get state() {
@@ -194,19 +232,11 @@ class Worker {
   }
 
   async call(to, body, options = {}) {
-    const { timeoutMs } = options;
-    const run = this.#run;
-    const connection = run.checkTurn();
-    const head = { type: 'send', id: ++connection.lastId, ...recipient(to, options) };
-    if (timeoutMs !== undefined) Object.assign(head, { type: 'call', timeout_ms: Math.ceil(timeoutMs) });
-    run.addMessage(head, body);
-    const result = connection.expectResult(head.id, timeoutMs);
-    run.results.push(result);
-    await (run.resumed ??= run.awaitResults());
-    const line = await result.line;
-    if (line.type === 'undelivered') throw new CallError(line.body.error);
-    if (line.error !== undefined) throw new CallError(line.error);
-    return line.body;
+    return this.#run.request({ type: 'send', ...recipient(to, options) }, body, options.timeoutMs);
+  }
+
+  async read(to, body, options = {}) {
+    return this.#run.request({ type: 'call', ...recipient(to, options) }, body, options.timeoutMs ?? READ_TIMEOUT_MS);
   }
 
   delete() {
@@ -252,6 +282,8 @@ class Connection {
   waiting = []; // the functions that give the turn to a run
   isFlushScheduled = false;
   suspended = 0; // handlers that await calls
+  transactions = 0; // in progress
+  isStopping = false; // the program's own listeners have had SIGTERM
   currentRun = new AsyncLocalStorage();
 
   // As of the last commit of a handler.
@@ -269,7 +301,7 @@ class Connection {
     this.socket.on('data', (bytes) => this.takeBytes(bytes));
     this.socket.on('error', fail);
     this.socket.on('end', () => fail('brood has closed the channel'));
-    process.on('SIGTERM', () => this.finish());
+    this.listenForStop();
   }
 
   // ---- turns
@@ -308,6 +340,10 @@ class Connection {
     const hasEffect = isStored || text !== this.text || run.alarm !== undefined;
     const bytes = run.messages.reduce((sum, each) => sum + Buffer.byteLength(each) + MESSAGE_OVERHEAD_BYTES, 0);
     if (bytes > MESSAGES_BYTES) throw new BroodError('the messages of one handler would exceed 96 KiB', 'too_large');
+    if (hasEffect || isFinal) {
+      if (run.firedAlarm === this.alarmChanges && run.alarm === undefined) run.alarm = null;
+      run.firedAlarm = null;
+    }
     if (run.alarm !== undefined) {
       this.save.alarm_at = this.alarm = run.alarm;
       this.alarmChanges++;
@@ -317,9 +353,9 @@ class Connection {
     this.isStored ||= this.saveHasState;
     this.text = text;
     this.snapshot = !isFinal || this.suspended > 0 ? { state: this.state, copies: snapshot(this.state) } : null;
-    if (run.callId !== undefined && hasEffect && !isFinal) {
-      this.save.calls.push(run.callId);
-      run.callId = undefined;
+    if (run.lineId !== undefined && hasEffect && !isFinal) {
+      this.save.calls.push(run.lineId);
+      run.lineId = undefined;
     }
     if (run.deletes && isFinal) {
       this.save.delete = true;
@@ -392,6 +428,7 @@ class Connection {
     if (timeoutMs !== undefined) {
       const error = { code: 'timeout', detail: 'no result has arrived', delivered: 'unknown' };
       timer = setTimeout(() => this.takeResult(id, { error }), timeoutMs + RESULT_MARGIN_MS);
+      timer.unref(); // it must not delay a stop
     }
     return { line, forget };
   }
@@ -420,8 +457,9 @@ class Connection {
     }
   }
 
-  respond(id, handler) {
-    this.runHandler(new Run(this, id), handler, id).catch((thrown) => {
+  respond(line, handler) {
+    const { id } = line;
+    this.runHandler(new Run(this, line), handler, id).catch((thrown) => {
       const error = describe(thrown);
       if (id !== undefined) this.addToBatch([JSON.stringify({ type: 'reply', id, error })]);
       else if (error.code !== 'exception') console.error(`a message was refused: ${error.detail}`);
@@ -431,11 +469,15 @@ class Connection {
   async transaction(handler) {
     if (this.currentRun.getStore()?.hasTurn) throw new Error('a handler must use its argument instead of a transaction');
     const run = new Run(this);
+    this.transactions++;
+    this.socket.ref();
     try {
       return await this.runHandler(run, (worker) => handler(worker));
     } finally {
       // An error can reveal the state too.
       await (run.confirmed ?? this.confirm());
+      this.transactions--;
+      this.allowExit();
     }
   }
 
@@ -447,16 +489,15 @@ class Connection {
   async handleAlarm(worker, run, at) {
     if (this.alarm !== at && this.isStored) return; // it was changed while this line was on its way
     if (this.options.onAlarm === undefined) throw new Error('an alarm is due, but the worker has no onAlarm');
-    const changes = this.alarmChanges;
+    run.firedAlarm = this.alarmChanges;
     await this.options.onAlarm(worker);
-    if (run.alarm === undefined && changes === this.alarmChanges) run.alarm = null;
   }
 
   async handleUndelivered(worker, { to, key, body, error }) {
     if (this.options.onUndelivered === undefined) {
       throw new BroodError('the worker has no handler for undelivered messages', 'unhandled');
     }
-    await this.options.onUndelivered(worker, { to, key, body }, new CallError(error));
+    await this.options.onUndelivered(worker, { to, key, body }, callError(error));
   }
 
   async confirmHandoff(id) {
@@ -467,12 +508,32 @@ class Connection {
     this.leaveTurn(run);
   }
 
+  // ---- stopping
+
+  listenForStop() {
+    const onSignal = () => {
+      if (process.listenerCount('SIGTERM') === 1) return this.finish();
+      // The other listeners run next. Some, such as signal-exit's, end the process only if they are alone.
+      process.off('SIGTERM', onSignal);
+      this.isStopping = true;
+      this.flush();
+      this.allowExit();
+    };
+    const earlier = process.rawListeners('SIGTERM'); // prependListener has no effect on signals in Deno
+    for (const listener of earlier) process.off('SIGTERM', listener);
+    for (const listener of [onSignal, ...earlier]) process.on('SIGTERM', listener);
+  }
+
   // Lets the handlers finish that are not waiting for a call, and writes their changes.
   async finish() {
-    if (process.listenerCount('SIGTERM') > 1) return; // the program ends itself
     if (!this.awaitsState) await this.takeTurn(new Run(this));
     this.flush();
     this.socket.write('\n', () => process.exit(0));
+  }
+
+  // A program that closes its servers on SIGTERM expects to exit when nothing else is left to do.
+  allowExit() {
+    if (this.isStopping && this.transactions === 0) this.socket.unref();
   }
 
   // ---- reading
@@ -497,16 +558,16 @@ class Connection {
   }
 
   returnMessage(line) {
-    this.respond(line.id, (worker) => this.handleUndelivered(worker, line.body));
+    this.respond(line, (worker) => this.handleUndelivered(worker, line.body));
   }
 
   takeLine(line) {
     if (this.awaitsState && line.type !== 'end_handoff') fail('the stored state was announced, but has not arrived');
     switch (line.type) {
       case 'message':
-        return this.respond(line.id, (worker) => this.handleCall(worker, line.body));
+        return this.respond(line, (worker) => this.handleCall(worker, line.body));
       case 'alarm':
-        return this.respond(line.id, (worker, run) => this.handleAlarm(worker, run, line.at));
+        return this.respond(line, (worker, run) => this.handleAlarm(worker, run, line.at));
       case 'undelivered':
         return this.takeResult(line.send_id, line) || this.returnMessage(line);
       case 'result':

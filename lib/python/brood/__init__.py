@@ -17,6 +17,8 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
+import gc
 import itertools
 import json
 import math
@@ -34,14 +36,15 @@ from typing import Any, Callable, Coroutine, NamedTuple, NoReturn
 __all__ = ["CallError", "Connection", "Error", "Message", "Worker", "run", "start"]
 
 _VALUE_BYTES = 64 * 1024  # of a state, a body or a reply
-_MESSAGES_BYTES = 96 * 1024  # of one commit, so that they fit into the outbox
+_MESSAGES_BYTES = 96 * 1024  # of one commit
 _MESSAGE_OVERHEAD_BYTES = 64
 _DETAIL_CHARACTERS = 1000
 _LINE_BYTES = 1024 * 1024
 # A line is written when it reaches one of these, or when no handler is ready to run.
 _BATCH_BYTES, _BATCH_OBJECTS, _BATCH_SECONDS = 32 * 1024, 256, 0.002
 _BACKLOG = 512  # handlers that wait for their turn, beyond which the channel is not read
-_RESULT_MARGIN_SECONDS = 5  # the result of a call with a timeout is lost if the agent crashes
+_TIMEOUT_SECONDS_MAX = 600
+_RESULT_MARGIN_SECONDS = 5  # an agent that crashes forgets the timeouts of calls
 _UNCHANGED: Any = object()
 
 
@@ -56,14 +59,22 @@ class Error(Exception):
 
 class CallError(Error):
     """A call or a message has failed. `code` is that of the recipient's error, or else brood's.
-    `delivered` is "no", "yes" or "unknown"."""
+    `delivered` says whether it has reached a handler: "no", "yes", "partly" if that has committed
+    a part of its work and then failed, or "unknown" after a timeout."""
 
-    def __init__(self, failure: dict[str, Any]) -> None:
-        error = failure.get("error")
-        code = error.get("code") if isinstance(error, dict) else None
-        super().__init__(failure["detail"], code if isinstance(code, str) else failure["code"])
-        self.delivered: str = failure["delivered"]
-        self._is_refusal: bool = failure["code"] == "rejected"
+    def __init__(self, detail: str, code: str = "rejected", delivered: str = "yes") -> None:
+        super().__init__(detail, code)
+        self.delivered = delivered
+        self._is_refusal = True
+
+
+def _call_error(failure: dict[str, Any]) -> CallError:
+    inner = failure.get("error")
+    code = inner.get("code") if isinstance(inner, dict) else None
+    code = code if isinstance(code, str) else failure["code"]
+    error = CallError(failure["detail"], code, failure["delivered"])
+    error._is_refusal = failure["code"] == "rejected"
+    return error
 
 
 class Message(NamedTuple):
@@ -126,11 +137,14 @@ def _recipient(to: str, key: str | None) -> dict[str, Any]:
 class Worker:
     """The first argument of every handler. It is valid until that handler returns."""
 
-    def __init__(self, connection: Connection, call_id: int | None = None) -> None:
+    def __init__(self, connection: Connection, line: dict[str, Any]) -> None:
         self._connection = connection
-        self._call_id = call_id  # until the agent knows that a part of that call is stored
+        self._sender: str | None = line.get("from")
+        self._line_id: int | None = line.get("id")  # until its first commit has consumed that line
+        self._fired_alarm: int | None = None  # _alarm_changes, until it has cleared its alarm
         self._has_turn = False
-        self._results: list[asyncio.Future[Any]] = []  # of the calls that it is about to await
+        self._results: list[asyncio.Future[Any]] = []  # of the calls that it awaits
+        self._must_resume = asyncio.Event()  # it has all results, or has made a further call
         self._resumed: asyncio.Task[None] | None = None  # while it awaits calls
         self._refusals: list[dict[str, Any]] = []  # lines "undelivered" that it has yet to handle
         self._reset()
@@ -144,13 +158,19 @@ class Worker:
         if not self._has_turn:
             if self._resumed is None:
                 raise RuntimeError("the handler has returned")
-            raise RuntimeError("a call is still in progress: await it, and use its own timeout")
+            raise RuntimeError("a call is still in progress: await it, or give it a timeout")
         return self._connection
 
     @property
     def key(self) -> str | None:
         """The worker's key; None unless its service has `count: on_demand`."""
         return os.environ.get("BROOD_KEY")
+
+    @property
+    def sender(self) -> str | None:
+        """The name of the child whose `send` or `call` is being handled, such as "bank/alice".
+        None for a client, and for a `read`."""
+        return self._sender
 
     @property
     def state(self) -> Any:
@@ -163,7 +183,8 @@ class Worker:
 
     @property
     def alarm(self) -> float | None:
-        """When `on_alarm` is due, as by time.time(). None cancels the alarm."""
+        """When `on_alarm` is due, as by time.time(). None cancels the alarm, and so does the
+        first commit of `on_alarm`, unless that sets it again."""
         stored_ms = self._check_turn()._alarm_ms
         at_ms = stored_ms if self._alarm_ms is _UNCHANGED else self._alarm_ms
         return None if at_ms is None else at_ms / 1000
@@ -190,58 +211,101 @@ class Worker:
         self, to: str, body: Any, *, key: str | None = None, timeout: float | None = None
     ) -> Coroutine[Any, Any, Any]:
         """Like `send`, but returns the reply or raises CallError. What the handler has done so far
-        is committed first, and other handlers run until the reply has arrived. If the handler
-        fails after a CallError, or its process dies, the message goes to `on_undelivered`.
+        is committed first, and other handlers run until the reply has arrived. If the call is
+        refused and the handler does not commit after that, it goes to `on_undelivered`.
 
-        With a `timeout` in seconds, the call is for reading: it is not stored, and does not
-        keep a repeat of the handler's own call from running."""
-        connection = self._check_turn()
-        head: dict[str, Any] = {"type": "send", "id": next(connection._ids), **_recipient(to, key)}
-        if timeout is not None:
-            head.update(type="call", timeout_ms=math.ceil(timeout * 1000))
-        self._add_message(head, body)
-        result = connection._expect_result(head["id"], timeout)
-        self._results.append(result)
-        if self._resumed is None:  # it begins after the other calls of an asyncio.gather
-            self._resumed = asyncio.ensure_future(self._await_results())
-        return self._await_reply(self._resumed, result)
+        After `timeout` seconds or a cancellation, the handler goes on without the reply. The call
+        still takes effect once, or goes to `on_undelivered`."""
+        return self._request({"type": "send", **_recipient(to, key)}, body, timeout)
 
-    async def _await_reply(self, resumed: asyncio.Task[None], result: asyncio.Future[Any]) -> Any:
-        await asyncio.shield(resumed)
-        line = result.result()
-        if line["type"] == "undelivered":
-            line["is_raised"] = True
-            raise CallError(line["body"]["error"])
-        if "error" in line:
-            raise CallError(line["error"])
-        return line["body"]
+    def read(
+        self, to: str, body: Any, *, key: str | None = None, timeout: float = 5
+    ) -> Coroutine[Any, Any, Any]:
+        """Like `call`, for a request that changes nothing. It is faster, because it is not stored.
+        It may be lost, and is made again if the handler is repeated."""
+        return self._request({"type": "call", **_recipient(to, key)}, body, timeout)
 
     def delete(self) -> None:
-        """Deletes this key, with its state and files, after the handler has returned and its
-        messages are delivered. Until then it has the state of a new key, and a change keeps it."""
+        """Deletes this key, with its state and files, when the handler returns. The messages that
+        it has sent are still delivered."""
         self._check_turn()
         if self.key is None:
             raise RuntimeError("only a worker of an on-demand service can delete its key")
         self._deletes = True
 
-    async def _await_results(self) -> None:
-        connection, results, self._results = self._connection, self._results, []
+    def _request(
+        self, head: dict[str, Any], body: Any, timeout: float | None
+    ) -> Coroutine[Any, Any, Any]:
+        connection = self._check_turn() if self._resumed is None else self._connection
+        head["id"] = next(connection._ids)
+        if timeout is not None:
+            if not 0 < timeout <= _TIMEOUT_SECONDS_MAX:
+                raise ValueError("a timeout must be positive, and at most 600 seconds")
+            head["timeout_ms"] = math.ceil(timeout * 1000)
+        self._add_message(head, body)
+        result = connection._expect_result(head["id"], timeout)
+        result.add_done_callback(self._note_result)
+        self._results.append(result)
+        self._must_resume.set()
+        if self._resumed is None:  # it begins after the other calls of an asyncio.gather
+            self._resumed = asyncio.ensure_future(self._await_results())
+        return self._await_reply(self._resumed, result)
+
+    def _note_result(self, _: asyncio.Future[Any]) -> None:
+        if all(result.done() for result in reversed(self._results)):
+            self._must_resume.set()
+
+    async def _await_reply(self, resumed: asyncio.Task[None], result: asyncio.Future[Any]) -> Any:
         try:
-            connection._commit(self, is_final=False)
-        except BaseException:
+            await self._await_turn(resumed)
+        except asyncio.CancelledError:
+            result.cancel()
+            # The code that catches the cancellation may use the state.
+            while self._is_suspended(resumed):
+                with contextlib.suppress(asyncio.CancelledError):
+                    await self._await_turn(resumed)
+            resumed.result()
+            raise
+        resumed.result()
+        line = result.result()
+        if line["type"] == "undelivered":
+            line["is_raised"] = True
+            raise _call_error(line["body"]["error"])
+        if "error" in line:
+            raise _call_error(line["error"])
+        return line["body"]
+
+    def _is_suspended(self, resumed: asyncio.Task[None]) -> bool:
+        """Another task of the handler may have made the next call since `resumed` has ended."""
+        return not resumed.done() or (self._resumed is not None and not self._has_turn)
+
+    async def _await_turn(self, resumed: asyncio.Task[None]) -> None:
+        while self._is_suspended(resumed):
+            # Unlike asyncio.shield, this never reports an error that the handler catches.
+            await asyncio.wait([self._resumed or resumed])
+
+    async def _await_results(self) -> None:
+        """Commits the calls, and lets other handlers run until all of them have their results."""
+        connection = self._connection
+        try:
+            while self._messages or not all(result.done() for result in self._results):
+                connection._commit(self, is_final=False)
+                connection._suspended += 1
+                self._leave_turn()
+                if not all(result.done() for result in self._results):
+                    self._must_resume.clear()
+                    await self._must_resume.wait()
+                await self._take_turn()
+                connection._suspended -= 1
+        except Exception:
             connection._roll_back(self)
+            raise
+        finally:
+            results, self._results, self._resumed = self._results, [], None
             for result in results:
                 result.cancel()
-            self._resumed = None
-            raise
-        connection._suspended += 1
-        self._leave_turn()
-        await asyncio.wait(results)
-        await self._take_turn()
-        connection._suspended -= 1
-        lines = (result.result() for result in results)
-        self._refusals += [line for line in lines if line["type"] == "undelivered"]
-        self._resumed = None
+                if not result.cancelled() and result.result()["type"] == "undelivered":
+                    self._refusals.append(result.result())
 
     async def _take_turn(self) -> None:
         self._connection._backlog += 1
@@ -303,7 +367,9 @@ class Connection:
         if threading.get_ident() == self._thread_id:
             raise RuntimeError("a handler must use its argument instead of a transaction")
         future = asyncio.run_coroutine_threadsafe(self._transact(handler), self._loop)
-        return await asyncio.shield(asyncio.wrap_future(future))
+        result = asyncio.wrap_future(future)
+        await asyncio.wait([result])
+        return result.result()
 
     # ---- commits
 
@@ -329,6 +395,10 @@ class Connection:
         has_effect = is_stored or text != self._text or worker._alarm_ms is not _UNCHANGED
         if sum(len(each) + _MESSAGE_OVERHEAD_BYTES for each in messages) > _MESSAGES_BYTES:
             raise Error("the messages of one handler would exceed 96 KiB", "too_large")
+        if has_effect or is_final:
+            if worker._fired_alarm == self._alarm_changes and worker._alarm_ms is _UNCHANGED:
+                worker._alarm_ms = None
+            worker._fired_alarm = None
         if worker._alarm_ms is not _UNCHANGED:
             self._save["alarm_at"] = self._alarm_ms = worker._alarm_ms
             self._alarm_changes += 1
@@ -339,9 +409,9 @@ class Connection:
         self._text = text
         is_referred_to = not is_final or self._suspended > 0
         self._snapshot = (self._state, _snapshot(self._state)) if is_referred_to else None
-        if worker._call_id is not None and has_effect and not is_final:
-            self._save["calls"].append(worker._call_id)
-            worker._call_id = None
+        if worker._line_id is not None and has_effect and not is_final:
+            self._save["calls"].append(worker._line_id)
+            worker._line_id = None
         deletes = worker._deletes
         if deletes and is_final:
             self._save["delete"] = True
@@ -449,9 +519,10 @@ class Connection:
             if worker._has_turn:
                 worker._leave_turn()
 
-    async def _respond(self, handler: Callable[[Worker], Any], number: int | None) -> None:
+    async def _respond(self, handler: Callable[[Worker], Any], line: dict[str, Any]) -> None:
+        number = line.get("id")
         try:
-            await self._run_handler(Worker(self, number), handler, number)
+            await self._run_handler(Worker(self, line), handler, number)
         except (Exception, asyncio.CancelledError) as exception:
             error = _describe(exception)
             if number is not None:
@@ -461,7 +532,7 @@ class Connection:
 
     async def _transact(self, handler: Callable[[Worker], Any]) -> Any:
         try:
-            return await self._run_handler(Worker(self), handler)
+            return await self._run_handler(Worker(self, {}), handler)
         finally:  # an error can reveal the state too
             confirmed = self._loop.create_future()
             self._saves.append((self._request_confirmation(), confirmed))
@@ -477,18 +548,16 @@ class Connection:
             return  # it was changed while this line was on its way
         if self._on_alarm is None:
             raise RuntimeError("an alarm is due, but the worker has no on_alarm")
-        changes = self._alarm_changes
+        worker._fired_alarm = self._alarm_changes
         result = self._on_alarm(worker)
         if hasattr(result, "__await__"):
             await result
-        if worker._alarm_ms is _UNCHANGED and changes == self._alarm_changes:
-            worker._alarm_ms = None
 
     async def _handle_undelivered(self, worker: Worker, notice: dict[str, Any]) -> None:
         if self._on_undelivered is None:
             raise Error("the worker has no handler for undelivered messages", "unhandled")
         message = Message(notice["to"], notice.get("key"), notice["body"])
-        result = self._on_undelivered(worker, message, CallError(notice["error"]))
+        result = self._on_undelivered(worker, message, _call_error(notice["error"]))
         if hasattr(result, "__await__"):
             await result
 
@@ -522,14 +591,14 @@ class Connection:
 
     def _return_message(self, line: dict[str, Any]) -> None:
         notice = line["body"]
-        self._spawn(self._respond(lambda each: self._handle_undelivered(each, notice), line["id"]))
+        self._spawn(self._respond(lambda each: self._handle_undelivered(each, notice), line))
 
     def _take_line(self, line: dict[str, Any]) -> None:
         kind, number = line["type"], line.get("id")
         if kind == "message":
-            self._spawn(self._respond(lambda each: self._handle_call(each, line["body"]), number))
+            self._spawn(self._respond(lambda each: self._handle_call(each, line["body"]), line))
         elif kind == "alarm":
-            self._spawn(self._respond(lambda each: self._handle_alarm(each, line["at"]), number))
+            self._spawn(self._respond(lambda each: self._handle_alarm(each, line["at"]), line))
         elif kind == "undelivered":
             if not self._take_result(line.get("send_id"), line):
                 self._return_message(line)
@@ -618,6 +687,15 @@ def _exit(error: BaseException) -> NoReturn:
     os._exit(1)
 
 
+def _exit_after_main_thread() -> None:
+    """Python would wait for the other threads, which SIGTERM has not told to end."""
+    threading.main_thread().join()
+    if any(thread.is_alive() and not thread.daemon for thread in threading.enumerate()):
+        sys.stdout.flush()
+        sys.stderr.flush()
+        os._exit(0)
+
+
 def run(
     on_call: Callable[[Worker, Any], Any] | None = None,
     *,
@@ -626,7 +704,8 @@ def run(
     on_undelivered: Callable[[Worker, Message, CallError], Any] | None = None,
     migrate: Callable[[Any], Any] | None = None,
 ) -> None:
-    """Runs the worker until brood stops it. Call it in the main thread.
+    """Runs the worker until brood stops it. Call it in the main thread. On SIGTERM, it lets the
+    handlers finish that do not await a call, calls the program's own signal handler, and returns.
 
     on_call(worker, body)   handles calls and messages, and returns the reply
     state                   the state of a new key
@@ -651,8 +730,14 @@ def run(
         serving.cancel()  # or Python would report at every stop that it is still pending
         await asyncio.wait([serving])
 
+    own_handler = signal.getsignal(signal.SIGTERM)
     # asyncio.run would cancel the waiting handlers, and they would reply with that error.
     asyncio.new_event_loop().run_until_complete(serve_until_stopped())
+    if connection._tasks:
+        gc.freeze()  # or the garbage collector would resume them at the exit, with GeneratorExit
+    threading.Thread(target=_exit_after_main_thread, name="brood", daemon=True).start()
+    if callable(own_handler):
+        own_handler(signal.SIGTERM, None)
 
 
 def start(
@@ -664,7 +749,8 @@ def start(
     migrate: Callable[[Any], Any] | None = None,
 ) -> Connection:
     """Like `run`, for a program that also does other work, such as serving HTTP. The handlers run
-    in a thread of their own. Returns when the stored state has arrived."""
+    in a thread of their own. Returns when the stored state has arrived. Signals are left to the
+    program, and that thread does not keep it from exiting."""
     connection = Connection(
         on_call, state=state, on_alarm=on_alarm, on_undelivered=on_undelivered, migrate=migrate
     )

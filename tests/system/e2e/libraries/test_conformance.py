@@ -22,10 +22,11 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.lib.harness import DEADLINE_S, ROOT, process_alive, wait_until
+from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 from tests.system.e2e.libraries.languages import (
     HERE,
     LIBRARIES,
+    LIBRARY_PATHS,
     OTHER_RUNTIMES,
     RUNTIMES,
     install_runtimes,
@@ -212,7 +213,7 @@ def test_a_process_that_misses_its_state_exits(cluster, language):
     spec = program(cluster, language, HERE / "worker")
     path = str(cluster.public_directory() / "channel")
     environment = {"DENO_DIR": str(cluster.public_directory()), "PYTHONDONTWRITEBYTECODE": "1"}
-    environment |= {"PYTHONPATH": f"{ROOT}/lib/python", "NODE_PATH": f"{ROOT}/lib/javascript"}
+    environment |= LIBRARY_PATHS
     environment |= {"BROOD_CHANNEL_FD": "999", "BROOD_CHANNEL_SOCKET": path, "BROOD_HANDOFF": "1"}
     with socket.create_server(path, family=socket.AF_UNIX) as listener:
         listener.settimeout(DEADLINE_S)

@@ -11,7 +11,7 @@ import subprocess
 import pytest
 
 from tests.lib.harness import DEADLINE_S, ROOT, call, process_alive, wait_until
-from tests.system.e2e.libraries.languages import install_runtimes, program
+from tests.system.e2e.libraries.languages import LIBRARY_PATHS, install_runtimes, program
 
 EXAMPLES = ROOT / "examples"
 SCRIPTS = pytest.mark.parametrize(
@@ -27,6 +27,13 @@ def test_the_pages_show_the_examples_as_they_are():
     blocks = re.findall(r"```(?:python|js)\n(.*?)```", page, re.S)
     assert blocks and all(any(block in text for text in examples) for block in blocks)
     assert len((EXAMPLES / "counter.py").read_text().splitlines()) <= 10
+
+
+@SCRIPTS
+def test_the_bank_is_tested_without_a_cluster(runtime, extension):
+    tests = ["-B", "-m", "unittest", "test_bank"] if extension == "py" else ["bank.test.js"]
+    environment = os.environ | LIBRARY_PATHS
+    subprocess.run([runtime, *tests], cwd=EXAMPLES, env=environment, check=True, timeout=DEADLINE_S)
 
 
 def deploy(cluster, name, runtime, extension, **fields):
@@ -97,7 +104,10 @@ def test_npm_installs_the_javascript_library_and_its_types_fit_the_examples(modu
     call("node", "--input-type=module", "--eval", "import { run, CallError } from 'brood'")
     for name in ("counter.js", "bank.js"):
         shutil.copy(EXAMPLES / name, name)
-    check = ["--noEmit", "--checkJs", "--strict", "--module", "nodenext", "--skipLibCheck"]
+    with open("node.d.ts", "w", encoding="ascii") as declarations:  # instead of @types/node
+        declarations.write("declare var require: any;")
+    check = ["node.d.ts", "--noEmit", "--checkJs", "--strict", "--module", "nodenext"]
+    check += ["--skipLibCheck"]
     call("node", modules / "typescript/bin/tsc", *check, "counter.js", "bank.js", timeout=240)
 
 

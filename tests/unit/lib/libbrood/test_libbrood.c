@@ -81,11 +81,15 @@ END_TEST
 
 START_TEST(a_call_takes_the_changes_with_it_and_names_the_calls_in_progress)
 {
-    say("{\"type\":\"message\",\"id\":7,\"body\":1}\n");
+    say("{\"type\":\"message\",\"id\":7,\"from\":\"w/a\",\"body\":1}\n");
     expect_event(BROOD_CALL, 7, "1");
+    ck_assert_str_eq(brood_sender(brood), "w/a");
+    say("{\"type\":\"alarm\",\"id\":9,\"at\":1}\n");
+    expect_event(BROOD_ALARM, 9, NULL);
+    ck_assert_ptr_null(brood_sender(brood));
     ck_assert_int_eq(brood_set_state(brood, "90"), 0);
     ck_assert_int_eq(brood_call(brood, &(struct brood_request){.id = 1, .to = "b"}), 0);
-    expect_answer("[{\"type\":\"save\",\"calls\":[7],\"state\":90},"
+    expect_answer("[{\"type\":\"save\",\"calls\":[7,9],\"state\":90},"
                   "{\"type\":\"send\",\"id\":1,\"to\":\"b\",\"body\":null}]\n");
 }
 END_TEST
@@ -248,14 +252,16 @@ END_TEST
 START_TEST(a_call_is_one_line_and_has_a_result_or_an_error)
 {
     struct brood_request request = {.id = 2, .to = "ledger", .idempotency_key = "k"};
-    ck_assert_int_eq(brood_call(brood, &request), 0);
+    ck_assert_int_eq(brood_call(brood, &request), -1);
+    ck_assert_int_eq(errno, EINVAL);
+    ck_assert_int_eq(brood_read(brood, &request), 0);
     expect_answer("[{\"type\":\"save\",\"calls\":[]},{\"type\":\"call\",\"id\":2,\"to\":\"ledger\","
                   "\"idempotency_key\":\"k\","
                   "\"body\":null}]\n");
     request = (struct brood_request){
         .id = 1, .to = "room", .key = "a\"b", .body = "[1,\n2]", .timeout_ms = 50};
     ck_assert_int_eq(brood_call(brood, &request), 0);
-    expect_answer("[{\"type\":\"save\",\"calls\":[]},{\"type\":\"call\",\"id\":1,\"to\":\"room\","
+    expect_answer("[{\"type\":\"save\",\"calls\":[]},{\"type\":\"send\",\"id\":1,\"to\":\"room\","
                   "\"key\":\"a\\u0022b\","
                   "\"timeout_ms\":50,\"body\":[1, 2]}]\n");
     say("{\"type\":\"result\",\"id\":1,\"body\":{\"error\":1}}\n");
