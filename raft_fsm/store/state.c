@@ -581,6 +581,8 @@ bool state_no_child(const struct state *state, const char *name, const char *fie
     const char *hint = "";
     if (state_service(state, name) != NULL) hint = ": it is the name of a service";
     else if (state_node(state, name) != NULL) hint = ": it is the name of a node";
+    else if (state_name(state, name) != NULL)
+        hint = ": it is a registered name, which has no process and cannot join a group";
     else if (state_removed_key(state, name) != NULL)
         hint = ": it was removed, but a rollback of the key brings it back";
     return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
