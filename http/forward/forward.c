@@ -321,6 +321,7 @@ static ssize_t read_unsent(char *out, size_t size_max, void *data)
 static void send_to_leader(struct request *request, const char *leader)
 {
     bool is_streamed = request->phase == REQUEST_RECEIVING;
+    bool comes_in_bursts = request->route->right == RIGHT_AGENT || request->route->wakes_worker;
     struct forwarded *forwarded = g_new0(struct forwarded, 1);
     g_autoptr(GPtrArray) headers = headers_for_leader(request, false);
 
@@ -343,7 +344,7 @@ static void send_to_leader(struct request *request, const char *leader)
                                        .body_size = request->body == NULL ? 0 : request->body->len,
                                        .read_body = is_streamed ? read_unsent : NULL,
                                        .timeout_ms = longest_ms(request),
-                                       .is_paced = request->route->right == RIGHT_AGENT,
+                                       .is_paced = comes_in_bursts,
                                        .data = request,
                                        .on_header = on_header,
                                        .done = forward_done,

@@ -1,15 +1,18 @@
-"""Workers on demand in a secured cluster: a burst of calls to new keys, and messages between keys."""
+"""On a secured cluster: a burst of calls to new keys, and messages between keys."""
 
 import concurrent.futures
+import os
 import time
 
 from tests.bench.bench import group, median, note, report
 from tests.bench.key_figures import metric
 from tests.bench.secured_figures import SecuredBrood, follower_of
 from tests.lib.burst import ECHO, call_new_keys, connected_clients
+from tests.lib.harness import wait_until
 
 CALLS, PACED_CLIENTS = 600, 32
 KEYS, MESSAGES_PER_KEY, WARM_UP_S = 64, 4, 3
+SERIES = 200
 
 # Passes each message on until its period is over, and counts those that arrive within the period.
 RELAY = f"""
@@ -17,6 +20,13 @@ import time, brood
 def handle(worker, message):
     if message is None:
         return worker.state["count"]
+    if message == "series":
+        for _ in range({SERIES}):
+            worker.send("relay", "one", key="last")
+        return None
+    if message == "one":
+        worker.state["count"] += 1
+        return None
     now = time.time()
     worker.state["count"] += message["from"] <= now < message["until"]
     if now < message["until"]:
@@ -55,25 +65,48 @@ def burst_figures(bench):
             report(f"burst_calls_{role}", median([pair[1] for pair in rounds]), "s")
 
 
+def call(cluster, server, key, body):
+    path = f"/v1/services/relay/workers/{key}/call?timeout_ms=60000"
+    return cluster.api("POST", path, body, server=server, timeout=90)
+
+
+def commit_index(cluster):
+    return max(metric(cluster, "brood_raft_commit_index"))
+
+
+def measure_series(cluster, server):
+    """Messages between two keys keep their order, and share no commit with those of other keys."""
+    for key in "first", "last":
+        call(cluster, server, key, b"null")
+    first_index = commit_index(cluster)
+    call(cluster, server, "first", b'"series"')
+    state = "/v1/services/relay/workers/last/state"
+    wait_until("all have arrived", lambda: cluster.api("GET", state) == {"count": SERIES}, 120)
+    report(
+        "raft_entries_per_message_2_keys", (commit_index(cluster) - first_index) / SERIES, "entries"
+    )
+
+
 @group
 def message_figures(bench):
     """64 keys in Python pass 256 messages around, and store a count with each."""
     cluster = SecuredBrood(bench)
+    os.chmod(cluster.directory, 0o755)  # the keys' users read the library below it
     with follower_of(cluster) as follower:
         deploy(cluster, "relay", command=["/usr/bin/python3", "-c", RELAY], may_call=["relay"])
 
         def call_all(make_body):
-            def call(number):
-                path = f"/v1/services/relay/workers/k{number}/call?timeout_ms=60000"
-                return cluster.api("POST", path, make_body(number), server=follower, timeout=90)
+            def call_one(number):
+                return call(cluster, follower, f"k{number}", make_body(number))
 
             with concurrent.futures.ThreadPoolExecutor(8) as pool:
-                return list(pool.map(call, range(KEYS)))
+                return list(pool.map(call_one, range(KEYS)))
 
         def index_at(moment):
             time.sleep(max(0, moment - time.time()))
-            return max(metric(cluster, "brood_raft_commit_index"))
+            return commit_index(cluster)
 
+        measure_series(cluster, follower)
         call_all(lambda _: b"null")
         began = time.time() + WARM_UP_S
         period = {"from": began, "until": began + bench.seconds}

@@ -33,7 +33,7 @@ def connected_clients(address, count):
 
 
 def call_new_keys(clients, service, count):
-    """Each client makes one call at a time, until `count` keys have replied. Returns the seconds."""
+    """Each client makes one call at a time, until `count` keys have replied. Returns seconds."""
     keys = queue.SimpleQueue()
     for number in [*range(count), *[None] * len(clients)]:
         keys.put(number)
