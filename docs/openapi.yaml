@@ -5047,8 +5047,19 @@ components:
         index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request."}
         session: {"type": "integer", "format": "int64"}
         assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
-        states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "The stored states for new assignments, up to a total size. The agent requests the others in a report."}
+        states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "The stored states for new assignments, up to a total size. The agent requests the others in a report. Also the changes of inboxes."}
         sweep_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases when copies on the node may have to be erased or saved again, which the agent finds out by a sweep."}
+    AwaitedCalls:
+      type: "object"
+      description: "The recipients, as the child has written them, of the calls whose replies its process is waiting for."
+      properties:
+        recipients: {"type": "array", "items": {"$ref": "#/components/schemas/AwaitedCallsRecipient"}}
+    AwaitedCallsRecipient:
+      type: "object"
+      required: ["to"]
+      properties:
+        to: {"type": "string"}
+        key: {"type": "string"}
     Backoff:
       type: "object"
       additionalProperties: false
@@ -5111,7 +5122,7 @@ components:
         whole_bytes: {"type": "integer", "format": "int64", "description": "About the size that a base with the same files would have."}
     Child:
       type: "object"
-      required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release", "inbox"]
       properties:
         spec: {"$ref": "#/components/schemas/StoredChildSpec"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
@@ -5202,6 +5213,7 @@ components:
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
         release: {"$ref": "#/components/schemas/ReleaseLabel"}
+        inbox: {"$ref": "#/components/schemas/InboxCounts"}
     ChildList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -5632,7 +5644,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "application", "rollout", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), send_failed, conflict_delivered, gave_way (old backups or versions, on a full disk), handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), message_set_aside, message_interrupted, messages_retried, messages_dropped, conflict_delivered, gave_way (old backups or versions, on a full disk), handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -5810,6 +5822,77 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    InboxCounts:
+      type: "object"
+      nullable: true
+      description: "The numbers of messages that have yet to be handled (docs/reference/state.md)."
+      required: ["waiting", "set_aside"]
+      properties:
+        waiting: {"type": "integer", "format": "int64", "description": "Includes those that are being handled, and those that are repeated after a failure."}
+        set_aside: {"type": "integer", "format": "int64"}
+    InboxMessage:
+      type: "object"
+      description: "Something that a child has yet to handle."
+      required: ["index", "number"]
+      properties:
+        index: {"type": "integer", "format": "int64"}
+        number: {"type": "integer", "format": "int64"}
+        kind: {"type": "string", "enum": ["message", "call", "result", "undelivered"], "x-default": "message"}
+        state: {"type": "string", "enum": ["waiting", "begun", "set_aside"], "x-default": "waiting"}
+        from: {"type": "string", "nullable": true}
+        to: {"type": "string", "nullable": true}
+        key: {"type": "string", "nullable": true}
+        body: {"type": "string", "nullable": true}
+        failure: {"type": "string", "nullable": true}
+        reply_address:
+          type: "object"
+          description: "The process that awaits the reply to a call."
+          required: ["epoch", "incarnation", "id"]
+          properties:
+            epoch: {"type": "integer", "format": "int64"}
+            incarnation: {"type": "integer", "format": "int64"}
+            id: {"type": "integer", "format": "int64"}
+          nullable: true
+        arrived_at: {"type": "string", "format": "date-time", "nullable": true}
+        failures: {"type": "integer", "format": "int64", "nullable": true}
+        crashes: {"type": "integer", "format": "int64", "nullable": true}
+        retry_at: {"type": "string", "format": "date-time", "nullable": true}
+        last_error: {"type": "string", "nullable": true}
+    InboxOperation:
+      type: "object"
+      description: "What a child has done, besides changing its state."
+      required: ["kind"]
+      properties:
+        kind: {"type": "string", "enum": ["send", "begin", "finish", "refuse", "fail", "crash"]}
+        index: {"type": "integer", "format": "int64"}
+        number: {"type": "integer", "format": "int64"}
+        to: {"type": "string"}
+        key: {"type": "string"}
+        body: {"type": "string"}
+        error: {"type": "string"}
+        reply_address:
+          type: "object"
+          description: "The process that awaits the reply to a call."
+          required: ["epoch", "incarnation", "id"]
+          properties:
+            epoch: {"type": "integer", "format": "int64"}
+            incarnation: {"type": "integer", "format": "int64"}
+            id: {"type": "integer", "format": "int64"}
+    InboxPart:
+      type: "object"
+      description: "The messages that were in an inbox at `index`, and had arrived after the index `after`. Oldest first."
+      properties:
+        after: {"type": "integer", "format": "int64", "nullable": true}
+        index: {"type": "integer", "format": "int64", "nullable": true}
+        messages: {"type": "array", "items": {"$ref": "#/components/schemas/InboxMessage"}}
+    InboxPartOrNull:
+      type: "object"
+      nullable: true
+      description: "The messages that were in an inbox at `index`, and had arrived after the index `after`. Oldest first."
+      properties:
+        after: {"type": "integer", "format": "int64", "nullable": true}
+        index: {"type": "integer", "format": "int64", "nullable": true}
+        messages: {"type": "array", "items": {"$ref": "#/components/schemas/InboxMessage"}}
     Isolation:
       type: "object"
       nullable: true
@@ -5995,7 +6078,7 @@ components:
         output_rate_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "nullable": true, "description": "How much output is read per second from stdout, and from stderr. A child that writes more has to wait."}
     ListedChild:
       type: "object"
-      required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release"]
+      required: ["spec", "desired", "schedule", "state", "reason", "node", "epoch", "incarnation", "fence", "pid", "user", "ports", "address", "restarts", "last_exit", "started_at", "restart_at", "ready", "status_text", "containment", "create_index", "modify_index", "limits_in_force", "failure", "tried_nodes", "groups", "unkillable", "handoff", "handoff_reason", "waiting_for", "reload", "name", "meta", "move_waits", "move_waits_for", "binding", "files", "run", "failed_run", "succeeded_at", "key", "parameters", "release", "inbox"]
       properties:
         spec: {"$ref": "#/components/schemas/ListedSpec"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
@@ -6086,10 +6169,11 @@ components:
         key: {"type": "string", "nullable": true, "description": "For a worker of an on-demand service: its key."}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
         release: {"$ref": "#/components/schemas/ReleaseLabel"}
+        inbox: {"$ref": "#/components/schemas/InboxCounts"}
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -6117,6 +6201,7 @@ components:
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
         url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
         restore: {"$ref": "#/components/schemas/RestoreOrNull"}
+        inbox: {"$ref": "#/components/schemas/InboxCounts"}
     ListedSpec:
       type: "object"
       description: "A summary of the spec, or the whole spec if the request has `specs`."
@@ -7158,7 +7243,7 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -7186,6 +7271,7 @@ components:
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
         url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
         restore: {"$ref": "#/components/schemas/RestoreOrNull"}
+        inbox: {"$ref": "#/components/schemas/InboxCounts"}
     ServiceList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -7232,15 +7318,20 @@ components:
                   offset: {"type": "integer", "format": "int64"}
                   size: {"type": "integer", "format": "int64"}
         send_error: {"type": "string", "description": "Why a message in the child's outbox is delayed, or was dropped."}
+        operations: {"type": "array", "items": {"$ref": "#/components/schemas/InboxOperation"}, "description": "Committed with the change, whose `operation_total` is the number of the last one."}
+        inbox: {"$ref": "#/components/schemas/InboxPart"}
+        awaited: {"$ref": "#/components/schemas/AwaitedCalls"}
     StateResponse:
       type: "object"
       required: ["name", "epoch"]
       properties:
         name: {"type": "string"}
         epoch: {"type": "integer", "format": "int64"}
-        refusal: {"type": "string", "enum": ["none", "not_assigned", "limit", "no_space", "stale_patch"], "x-default": "none"}
+        refusal: {"type": "string", "enum": ["none", "not_assigned", "limit", "no_space", "stale_patch", "inbox_full", "stale_inbox"], "x-default": "none"}
         stored: {"$ref": "#/components/schemas/StoredStateOrNull"}
         index: {"type": "integer", "format": "int64", "nullable": true, "description": "The `index` of the stored state after the change."}
+        inbox: {"$ref": "#/components/schemas/InboxPartOrNull"}
+        inbox_is_stale: {"type": "boolean", "nullable": true, "description": "In `Assignments`: the inbox has changed in a way that `inbox` does not show, so the agent must load it again."}
     Step:
       type: "object"
       description: "What a write does, or would do, to the object in its path."
@@ -7635,6 +7726,7 @@ components:
         outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
         deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
         changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
+        operation_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last InboxOperation that was stored with it, by which a repeated one is recognised."}
     StoredStateOrNull:
       type: "object"
       nullable: true
@@ -7651,6 +7743,7 @@ components:
         outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
         deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
         changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
+        operation_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last InboxOperation that was stored with it, by which a repeated one is recognised."}
     StoredSweep:
       type: "object"
       description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."
@@ -7885,7 +7978,7 @@ components:
     Worker:
       type: "object"
       description: "A key of an on-demand service (docs/guides/on-demand.md). It does not include the stored state."
-      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url"]
+      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url", "inbox"]
       properties:
         key: {"type": "string"}
         service: {"type": "string"}
@@ -7902,6 +7995,7 @@ components:
         create_index: {"type": "integer", "format": "int64"}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
         url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it, if its key fits into a host name."}
+        inbox: {"$ref": "#/components/schemas/InboxCounts"}
     WorkerList:
       type: "object"
       required: ["items", "next_cursor"]

@@ -74,6 +74,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/workload_sets.c \
 	raft_fsm/commands/supervisors.c \
 	raft_fsm/commands/tokens.c \
+	raft_fsm/commands/inbox_requests.c \
 	raft_fsm/commands/key_requests.c \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/rollout/deploy.c \

@@ -34,6 +34,8 @@
         NEEDS_SPACE, permit_workload_request, service_spec)                                        \
     ROW(KEY_REQUEST, key_request, apply_key_request, check_key_request, NEEDS_SPACE,               \
         permit_key_request, no_specs)                                                              \
+    ROW(INBOX_REQUEST, inbox_request, apply_inbox_request, check_inbox_request, NEEDS_SPACE,       \
+        permit_inbox_request, no_specs)                                                            \
     ROW(REGISTER_NODE, register_node, apply_register_node, check_register_node, USES_RESERVE,      \
         permit_register_node, no_specs)                                                            \
     ROW(NODE_CHANGE, node_change, apply_node_change, check_node_change, USES_RESERVE,              \

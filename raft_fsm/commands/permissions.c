@@ -864,6 +864,12 @@ static bool may_request_key(struct auth_context *auth, const Brood__Command *com
     return may_give_parameters(auth, name, PARAMETERS_OF(request));
 }
 
+static bool may_change_inbox(struct auth_context *auth, const Brood__Command *command)
+{
+    return access_name(auth->state, auth->token, OPERATE, command->inbox_request->name,
+                       auth->fault);
+}
+
 /* A program may execute its files, so they need the same rights as its spec. */
 static bool may_replace_files(struct auth_context *auth, const Brood__Command *command)
 {
@@ -956,6 +962,7 @@ const struct permission permit_create_token = {.user = may_create};
 const struct permission permit_delete_name = {.user = may_delete_name};
 const struct permission permit_delete_supervisor = {.user = may_remove_supervisor};
 const struct permission permit_rollout_request = {.user = may_steer};
+const struct permission permit_inbox_request = {.user = may_change_inbox};
 const struct permission permit_join = {.user = is_admin};
 const struct permission permit_node_change = {.user = may_change_node};
 const struct permission permit_operator = {.user = is_operator};

@@ -14,7 +14,7 @@ extern const struct permission permit_admin, permit_apply_manifest, permit_child
     permit_put_cluster, permit_put_member, permit_put_name, permit_put_secrets,
     permit_put_supervisor, permit_register_node, permit_report, permit_revoke_token,
     permit_workload_request, permit_key_request, permit_commit_saves, permit_replace_files,
-    permit_restore_versions, permit_review_files;
+    permit_restore_versions, permit_review_files, permit_inbox_request;
 
 /* May the command's caller do all that it would do to this state? The fault is `unauthorized` if
  * the credentials have been revoked. Checked before a command is proposed, so that a refusal costs

@@ -21,6 +21,7 @@ void apply_result_clear(struct apply_result *result)
     message_free(result->grant);
     message_free(result->saves);
     message_free(result->restore);
+    message_free(result->inbox_change);
     if (result->plan != NULL) g_ptr_array_unref(result->plan);
     if (result->left_over != NULL) g_ptr_array_unref(result->left_over);
     memset(result, 0, sizeof *result);

@@ -18,11 +18,12 @@ struct apply_result {
     struct name_record *name; /* of something that brood does not run */
     /* Register node: which of its processes the agent keeps, and which it kills. */
     Brood__AgentRegistered *registered;
-    GPtrArray *states;           /* Report: Brood__StateResponse *; freed with the result */
-    bool awaits_surge;           /* Report: as in ReportResponse */
-    Brood__Restore *restore;     /* Restore versions */
-    Brood__SaveResponses *saves; /* Commit saves */
-    Brood__LeaseGrant *grant;    /* of a renewal, which the leader grants without a command */
+    GPtrArray *states;                /* Report: Brood__StateResponse *; freed with the result */
+    Brood__InboxChange *inbox_change; /* Inbox request */
+    bool awaits_surge;                /* Report: as in ReportResponse */
+    Brood__Restore *restore;          /* Restore versions */
+    Brood__SaveResponses *saves;      /* Commit saves */
+    Brood__LeaseGrant *grant;         /* of a renewal, which the leader grants without a command */
     /* Apply manifest, and dry runs that concern a rollout: Brood__PlanStep *; freed with the
      * result. */
     GPtrArray *plan;

@@ -271,6 +271,16 @@ static Brood__Command *random_key_request(const struct draw *draw)
     return command;
 }
 
+static Brood__Command *random_inbox_request(const struct draw *draw)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = KIND(INBOX_REQUEST);
+    command->inbox_request = message_new(&brood__inbox_request__descriptor);
+    command->inbox_request->name = g_strdup(any_name(draw));
+    if (one_in(draw, 2)) command->inbox_request->kind = BROOD__INBOX_REQUEST__KIND__DROP;
+    return command;
+}
+
 static Brood__Command *random_replace_files(const struct draw *draw)
 {
     const char *service = NULL;
@@ -333,6 +343,7 @@ static const struct {
     {KIND(CHILD_REQUEST), 2, random_child_request},
     {KIND(WORKLOAD_REQUEST), 8, random_service_request},
     {KIND(KEY_REQUEST), 2, random_key_request},
+    {KIND(INBOX_REQUEST), 1, random_inbox_request},
     {KIND(REPLACE_FILES), 2, random_replace_files},
     {KIND(RESTORE_VERSIONS), 1, random_restore},
     {KIND(ROLLOUT_REQUEST), 6, random_rollout_request},

@@ -566,6 +566,7 @@ static bool names_victim(const Brood__Command *command)
         return command->workload_request->n_names > 0 &&
                is_victims(command->workload_request->names[0]);
     if (command->kind_case == KIND(KEY_REQUEST)) return is_victims(command->key_request->service);
+    if (command->kind_case == KIND(INBOX_REQUEST)) return is_victims(command->inbox_request->name);
     if (command->kind_case != KIND(ROLLOUT_REQUEST)) return false;
     const Brood__RolloutRequest *request = command->rollout_request;
     if (request->application != NULL) return is_victims(request->application);
