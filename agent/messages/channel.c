@@ -18,9 +18,6 @@
 #define ERROR_LINE_READS 8      /* of a process that has ended */
 #define IDS_PER_MS_BITS 12 /* ids start from the clock, so they never repeat an earlier agent's */
 
-/* An unread message counts as use for this long, so that a child that never reads can sleep. */
-#define UNREAD_MESSAGE_MS 30000
-
 #define OWN_CALLS_MAX 32 /* in progress from one child */
 #define RESULTS_MAX 1024 /* lines queued for a child, beyond which its calls get no result */
 
@@ -29,7 +26,7 @@ struct channels {
     GHashTable *connections; /* name → struct connection */
     GHashTable *cut_off;     /* name → the `cut_off` of a connection that has been closed */
     GHashTable *paused;      /* set of struct connection */
-    GSequence *due;          /* struct channel_call, by due_ms */
+    GSequence *due;          /* all struct channel_call, by due_ms */
     struct deadline timer;
     GQueue unflushed; /* struct connection: lines were queued in this turn of the loop */
     uv_idle_t flush;
@@ -68,8 +65,7 @@ struct connection {
     struct channel_reader reader;
     uint64_t window_ms; /* start of the rate window; a pause lasts until its end */
     size_t window_bytes;
-    uint64_t active_ms;  /* see channel_used_ms */
-    uint64_t read_by_ms; /* until then, a message without reply may be waiting in the socket */
+    uint64_t active_ms; /* see channel_used_ms */
 };
 
 /* A line that waits for the socket. */
@@ -79,16 +75,20 @@ struct outgoing {
     struct channel_call *call; /* NULL: nobody waits for it */
 };
 
+/* What the sender of a line is waiting for. */
+enum awaited { AWAITS_WRITE, AWAITS_RESPONSE, AWAITS_NOTHING };
+
 struct channel_call {
     struct connection *connection;
     GSequenceIter *due;
-    uint64_t due_ms;
+    uint64_t due_ms; /* UINT64_MAX: never */
+    enum awaited awaited;
     struct outgoing *outgoing; /* NULL: written */
-    uint64_t id;               /* 0: done when written */
+    uint64_t id;               /* 0: it has no response */
     uint64_t end_offset;       /* `written_bytes` after its line was written */
     const char *const *responses;
     bool is_handoff;
-    bool has_caller;  /* it is the call of a client or a child */
+    bool has_caller;  /* a client or a child waits for its reply */
     bool is_late;     /* it has passed GATE_FINISHING */
     bool is_answered; /* by the line that is being handled */
     channel_done done;
@@ -107,20 +107,44 @@ static void outgoing_drop(struct connection *connection, struct outgoing *outgoi
     g_free(outgoing);
 }
 
+static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
+{
+    const struct channel_call *first = a, *second = b;
+    (void)data;
+    return compare_unsigned(first->due_ms, second->due_ms);
+}
+
 /* A line that is partly written is still written to its end. So is an idempotent call, because a
  * repeat waits for its reply. */
-void channel_cancel(struct channel_call *call)
+static bool can_withdraw(const struct channel_call *call)
+{
+    return call->outgoing != NULL && call->outgoing->written == 0 &&
+           !channel_id_is_idempotent(call->id);
+}
+
+static void call_free(struct channel_call *call)
 {
     struct connection *connection = call->connection;
     connection->active_ms = clock_boot_ms();
     g_sequence_remove(call->due);
     g_queue_remove(&connection->calls, call);
-    if (call->outgoing != NULL) {
-        call->outgoing->call = NULL;
-        if (call->outgoing->written == 0 && !channel_id_is_idempotent(call->id))
-            outgoing_drop(connection, call->outgoing);
-    }
+    if (can_withdraw(call)) outgoing_drop(connection, call->outgoing);
+    else if (call->outgoing != NULL) call->outgoing->call = NULL;
     g_free(call);
+}
+
+void channel_cancel(struct channel_call *call)
+{
+    bool starts_handler = call->id != 0 && call->responses == NULL && !can_withdraw(call);
+    if (!starts_handler) {
+        call_free(call);
+        return;
+    }
+    call->awaited = AWAITS_NOTHING;
+    call->has_caller = false;
+    call->done = NULL;
+    call->due_ms = UINT64_MAX;
+    g_sequence_sort_changed(call->due, compare_due, NULL);
 }
 
 static enum channel_gate gate_of(const struct connection *connection)
@@ -130,15 +154,24 @@ static enum channel_gate gate_of(const struct connection *connection)
     return channels->gate_of(connection->name, channels->gate_data);
 }
 
-static void call_finish(struct channel_call *call, enum channel_outcome outcome,
-                        const struct channel_line *line)
+/* Ends the wait of the sender, though the child may still owe a reply. */
+static void call_release(struct channel_call *call, enum channel_outcome outcome)
 {
-    bool is_unanswered = outcome == CHANNEL_ENDED ||
-                         (outcome == CHANNEL_TIMEOUT && gate_of(call->connection) != GATE_OPEN);
-    if (call->has_caller && is_unanswered) call->connection->cut_off++;
+    if (call->has_caller && gate_of(call->connection) != GATE_OPEN) call->connection->cut_off++;
     channel_done done = call->done;
     void *data = call->data;
     channel_cancel(call);
+    if (done != NULL) done(outcome, NULL, data);
+}
+
+/* The child has responded, or never will. */
+static void call_finish(struct channel_call *call, enum channel_outcome outcome,
+                        const struct channel_line *line)
+{
+    if (call->has_caller && outcome == CHANNEL_ENDED) call->connection->cut_off++;
+    channel_done done = call->done;
+    void *data = call->data;
+    call_free(call);
     if (done != NULL) done(outcome, line, data);
 }
 
@@ -159,13 +192,6 @@ static void wake_again(struct channels *channels)
         due_ms = MIN(due_ms, connection->window_ms + CHANNEL_READ_MS);
     if (due_ms < channels->timer.due_ms)
         deadline_set(&channels->timer, due_ms); /* early is harmless */
-}
-
-static gint compare_due(gconstpointer a, gconstpointer b, gpointer data)
-{
-    const struct channel_call *first = a, *second = b;
-    (void)data;
-    return compare_unsigned(first->due_ms, second->due_ms);
 }
 
 static void watch(struct connection *connection);
@@ -190,7 +216,7 @@ static void on_timer(void *data)
         if (g_sequence_iter_is_end(first)) break;
         struct channel_call *call = g_sequence_get(first);
         if (call->due_ms > now_ms) break;
-        call_finish(call, CHANNEL_TIMEOUT, NULL);
+        call_release(call, CHANNEL_TIMEOUT);
     }
     resume_paused(channels, now_ms);
     wake_again(channels);
@@ -362,8 +388,12 @@ static void dispatch(struct connection *connection, const struct channel_line *l
         relay_call(connection, line);
     /* The callback of an earlier object may have ended the call. */
     struct channel_call *answered = find_answered(connection, line, true);
-    if (answered != NULL && line->too_large) call_finish(answered, CHANNEL_TOO_LARGE, NULL);
-    else if (answered != NULL) call_finish(answered, CHANNEL_DONE, line);
+    if (answered == NULL) return;
+    if (answered->awaited == AWAITS_NOTHING && line->error.size > 0)
+        g_message("the child has replied with an error that nobody waits for name=%s",
+                  connection->name);
+    if (line->too_large) call_finish(answered, CHANNEL_TOO_LARGE, NULL);
+    else call_finish(answered, CHANNEL_DONE, line);
 }
 
 static bool handle_line(const char *text, size_t size, void *data)
@@ -443,7 +473,7 @@ static void mark_written(struct connection *connection, size_t size)
         if (call == NULL) continue;
         call->outgoing = NULL;
         call->end_offset = connection->written_bytes;
-        if (call->id == 0) call_finish(call, CHANNEL_DONE, NULL);
+        if (call->awaited == AWAITS_WRITE) call_release(call, CHANNEL_DONE);
     }
 }
 
@@ -462,7 +492,7 @@ static void write_some(struct connection *connection)
             parts[message.msg_iovlen++] =
                 (struct iovec){line + outgoing->written, size - outgoing->written};
             /* Its callback may change the queue, so it must be the last of this write. */
-            if (outgoing->call != NULL && outgoing->call->id == 0) break;
+            if (outgoing->call != NULL && outgoing->call->awaited == AWAITS_WRITE) break;
         }
         ssize_t written = sendmsg(connection->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
         if (written < 0) {
@@ -615,21 +645,23 @@ static struct connection *find(struct channels *channels, const struct channel_r
 }
 
 static struct channel_call *begin(struct channels *channels, const struct channel_request *request,
-                                  bool with_id, const char *const *responses,
+                                  enum awaited awaited, const char *const *responses,
                                   enum channel_outcome *refusal)
 {
     struct connection *connection = find(channels, request, refusal);
     if (connection == NULL) return NULL;
     struct channel_call *call = g_new0(struct channel_call, 1);
     call->connection = connection;
-    call->due_ms = clock_boot_ms() + request->timeout_ms;
+    call->awaited = awaited;
+    call->due_ms = request->timeout_ms == 0 ? UINT64_MAX : clock_boot_ms() + request->timeout_ms;
     call->due = g_sequence_insert_sorted(channels->due, call, compare_due, NULL);
-    if (with_id) {
+    if (awaited == AWAITS_RESPONSE || request->needs_reply) {
         channels->last_id += 2;
         call->id = channels->last_id + (request->is_idempotent ? 1 : 0);
     }
     call->is_handoff = request->is_handoff;
-    call->has_caller = with_id && !request->control && request->sender != SENDER_AGENT;
+    call->has_caller =
+        awaited == AWAITS_RESPONSE && !request->control && request->sender != SENDER_AGENT;
     call->is_late = request->sender == SENDER_CHILD && gate_of(connection) != GATE_OPEN;
     call->responses = responses;
     call->done = request->done;
@@ -646,10 +678,7 @@ static struct channel_call *begin(struct channels *channels, const struct channe
 struct channel_call *channel_send(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal)
 {
-    struct channel_call *call = begin(channels, request, false, NULL, refusal);
-    if (call != NULL && !request->control)
-        call->connection->read_by_ms = clock_boot_ms() + UNREAD_MESSAGE_MS;
-    return call;
+    return begin(channels, request, AWAITS_WRITE, NULL, refusal);
 }
 
 struct channel_call *channel_request(struct channels *channels,
@@ -657,13 +686,13 @@ struct channel_call *channel_request(struct channels *channels,
                                      const char *const *responses, enum channel_outcome *refusal)
 {
     g_assert(responses != NULL && request->done != NULL);
-    return begin(channels, request, true, responses, refusal);
+    return begin(channels, request, AWAITS_RESPONSE, responses, refusal);
 }
 
 struct channel_call *channel_call(struct channels *channels, const struct channel_request *request,
                                   enum channel_outcome *refusal)
 {
-    return begin(channels, request, true, NULL, refusal);
+    return begin(channels, request, AWAITS_RESPONSE, NULL, refusal);
 }
 
 void channels_set_gate(struct channels *channels,
@@ -698,11 +727,19 @@ bool channels_are_busy(const struct channels *channels)
            channels_have_own_calls(channels);
 }
 
+static struct channel_call *find_awaited(const struct connection *connection)
+{
+    EACH_LINKED (struct channel_call, call, connection->calls.head)
+        if (call->awaited != AWAITS_NOTHING) return call;
+    return NULL;
+}
+
 void channel_expire_calls(struct channels *channels, const char *name)
 {
     struct connection *connection = g_hash_table_lookup(channels->connections, name);
-    while (connection != NULL && connection->calls.length > 0)
-        call_finish(g_queue_peek_head(&connection->calls), CHANNEL_TIMEOUT, NULL);
+    if (connection == NULL) return;
+    for (struct channel_call *call; (call = find_awaited(connection)) != NULL;)
+        call_release(call, CHANNEL_TIMEOUT);
 }
 
 /* ---------------------------------------------------------------- opening and closing */
@@ -760,30 +797,18 @@ void channels_attach(struct channels *channels, const char *name, uint64_t epoch
         channels->observer.attached(&origin, connection->mark, channels->observer.data);
 }
 
-static bool has_unread_bytes(const struct connection *connection)
-{
-    int unread = 0;
-    return ioctl(connection->fd, SIOCOUTQ, &unread) == 0 && unread > 0;
-}
-
-static bool has_unread_message(const struct connection *connection)
-{
-    return clock_boot_ms() < connection->read_by_ms && has_unread_bytes(connection);
-}
-
 bool channel_has_not_read(struct channels *channels, const char *name, const char *type)
 {
     const struct connection *connection = g_hash_table_lookup(channels->connections, name);
     if (connection == NULL || g_strcmp0(connection->last_type, type) != 0) return false;
-    return has_unread_bytes(connection);
+    int unread = 0;
+    return ioctl(connection->fd, SIOCOUTQ, &unread) == 0 && unread > 0;
 }
 
 bool channel_is_in_use(struct channels *channels, const char *name)
 {
     const struct connection *connection = g_hash_table_lookup(channels->connections, name);
-    if (connection == NULL) return false;
-    return connection->calls.length > 0 || connection->own_calls > 0 ||
-           has_unread_message(connection);
+    return connection != NULL && (connection->calls.length > 0 || connection->own_calls > 0);
 }
 
 uint64_t channel_used_ms(struct channels *channels, const char *name)

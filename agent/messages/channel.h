@@ -5,6 +5,9 @@
  * socket, so a child can still read a message after the agent has restarted. Responses that were
  * pending at the restart are dropped. A message is written to the socket at most once.
  *
+ * A line that asks for a reply starts a handler. It is in progress until that reply or the end of
+ * the process, even if its sender has stopped waiting.
+ *
  * The queue for a child that does not read is bounded (CHANNEL_BUSY). A queued message is dropped
  * at its timeout, unless it is partly written. A child's output is read at a bounded rate. */
 #ifndef BROOD_AGENT_MESSAGES_CHANNEL_H
@@ -80,11 +83,12 @@ struct channel_request {
     const char *type;       /* "message", "begin_handoff" …: static, and needs no escapes */
     const char *key;        /* of the value: "body", "state"; NULL: it has none */
     struct json_text value; /* one line of good JSON; copied */
-    uint64_t timeout_ms;
+    uint64_t timeout_ms;    /* of the sender's wait; 0: none */
     enum channel_sender sender;
     bool control;       /* brood's own line: it passes a closed gate and all limits */
     bool is_handoff;    /* a request whose response has a state to store */
     bool is_idempotent; /* a call with an Idempotency-Key: once queued, it is never dropped */
+    bool needs_reply;   /* channel_send: the line gets an id, and its reply is discarded */
     channel_done done;  /* exactly once, after the function has returned, unless cancelled. NULL
                          * (for channel_send only): nobody wants to know */
     void *data;
@@ -111,7 +115,7 @@ uint64_t channel_call_id(const struct channel_call *call);
 bool channel_has_calls(struct channels *channels, const char *name);
 /* Whether the child awaits the result of a call of its own. */
 bool channel_has_own_calls(struct channels *channels, const char *name);
-/* Ends the calls to the child with CHANNEL_TIMEOUT. Later replies are ignored. */
+/* Ends all waits for the child with CHANNEL_TIMEOUT, even those that have no timeout. */
 void channel_expire_calls(struct channels *channels, const char *name);
 /* Whether that process has an open channel. */
 bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch,
@@ -119,7 +123,7 @@ bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch
 
 /* A server repeats a message that the gate has refused within this time. */
 #define CHANNEL_RETRY_WITHIN_MS 500
-/* Whether a call to or from the child is in progress, or it has yet to read a recent message. */
+/* Whether a call to or from the child is in progress. */
 bool channel_is_in_use(struct channels *channels, const char *name);
 /* When the child's channel was opened or last used (clock_boot_ms); 0 if it has none. A message
  * that the gate has refused counts as use until it is repeated. */
@@ -144,7 +148,8 @@ bool channel_has_not_read(struct channels *channels, const char *name, const cha
 /* Writes newly queued lines now, as far as the sockets accept them. May invoke `done` callbacks. */
 void channels_flush(struct channels *channels);
 
-/* Drops the line unless it is partly written. `done` is not called. */
+/* Ends the wait without calling `done`. Drops the line if none of it is written, unless it is
+ * idempotent. */
 void channel_cancel(struct channel_call *call);
 
 /* Identifies a process, and a line that it has written. */

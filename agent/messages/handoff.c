@@ -274,7 +274,6 @@ static void send_conflict_state(struct handoff_request *request)
                                       .type = "resolve_conflict",
                                       .key = "state",
                                       .value = {request->state, strlen(request->state)},
-                                      .timeout_ms = UINT32_MAX, /* while the process lives */
                                       .control = true,
                                       .done = on_written,
                                       .data = request};

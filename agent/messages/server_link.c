@@ -5,8 +5,8 @@
 #include "lib/model/manifest/replica.h"
 #include <string.h>
 
-/* For a client to connect to a worker's address, or a worker to act on a message without reply. */
-#define PROTECTION_MS 1000
+/* For a client to connect to a worker's address. */
+#define LEASE_MS 1000
 
 struct server_link {
     const struct server_links *links;
@@ -124,10 +124,12 @@ static void send_to_child(struct message *message, const struct link_frame *fram
                                       .type = "message",
                                       .key = "body",
                                       .value = frame->body,
-                                      .timeout_ms = frame->timeout_ms,
+                                      .timeout_ms = MAX(1, frame->timeout_ms),
                                       .sender = frame->kind == FRAME_CHILD_CALL ? SENDER_CHILD
                                                                                 : SENDER_CLIENT,
                                       .is_idempotent = receipt_id != NULL,
+                                      /* A key must not sleep before it has acted. */
+                                      .needs_reply = key_name_key(frame->name) != NULL,
                                       .done = on_done,
                                       .data = message};
     enum channel_outcome refusal;
@@ -136,8 +138,6 @@ static void send_to_child(struct message *message, const struct link_frame *fram
     else message->call = channel_call(links->channels, &request, &refusal);
     if (message->call != NULL) {
         eviction_record_request(links->eviction, frame->name);
-        if (frame->kind == FRAME_SEND)
-            eviction_protect(links->eviction, frame->name, PROTECTION_MS);
         states_record_message(links->states, frame->name, frame->epoch);
         if (receipt_id != NULL)
             states_begin_call(links->states, &request, message->call, receipt_id);
@@ -204,7 +204,7 @@ static void grant_lease(struct server_link *link, const struct link_frame *frame
     bool is_here = find_status(link->links, frame) != NULL;
     if (is_here) idle_record_use(link->links->idle, frame->name);
     bool is_granted = is_here && manager_admits_calls(link->links->manager, frame->name);
-    if (is_granted) eviction_protect(link->links->eviction, frame->name, PROTECTION_MS);
+    if (is_granted) eviction_protect(link->links->eviction, frame->name, LEASE_MS);
     struct link_frame result = {.kind = is_granted ? FRAME_DONE : FRAME_NOT_READY, .id = frame->id};
     call_link_send(link->link, &result);
 }

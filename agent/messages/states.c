@@ -546,6 +546,7 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
     const struct entry *entry = g_hash_table_lookup(states->entries, name);
     if (entry == NULL) return ALARM_NONE;
     uint64_t at_ms = state_writer_alarm_at_ms(entry->writer);
+    if (clock_boot_ms() < entry->alarm_retry_ms) return ALARM_HANDLED;
     if (at_ms != 0 && at_ms <= session_date_ms(states->session)) return ALARM_DUE;
     return entry->has_handled_alarm ? ALARM_HANDLED : ALARM_NONE;
 }

@@ -11,7 +11,7 @@
 
 /* Why the worker of this name does not handle its alarm. For g_free. */
 static char *explain_delay(const struct state *state, const struct workload *service,
-                           const char *name)
+                           const char *name, uint64_t date_ms)
 {
     struct fault fault;
     if (!key_check_wake(state, service, key_name_key(name), &fault)) return g_strdup(fault.detail);
@@ -22,7 +22,8 @@ static char *explain_delay(const struct state *state, const struct workload *ser
             "the worker has not handled the alarm, or the recipient has not taken the message");
     if (worker != NULL && !worker->rare->awaits_place) return g_strdup(worker_failure_text(worker));
     if (sleeper != NULL && key_failure(sleeper) != NULL) return g_strdup(key_failure(sleeper));
-    if (worker == NULL && service_has_free_place(state, service->name))
+    bool pauses = sleeper != NULL && sleeper->wake_at_ms > date_ms;
+    if (pauses || (worker == NULL && service_has_free_place(state, service->name)))
         return g_strdup("it was not handled at the last attempt");
     return g_strdup_printf("it waits for another worker to give way (on_demand.max_running is %u)",
                            on_demand_limits(service).max_running);
@@ -35,7 +36,8 @@ static void find_overdue_alarm(struct problem_list *list, const struct state *st
     struct pending_alarm alarm = service_first_alarm(state, service->name);
     if (alarm.worker == NULL || alarm.at_ms + ALARM_OVERDUE_MS > state_date_of(state, now_ms))
         return;
-    g_autofree char *cause = explain_delay(state, service, alarm.worker);
+    g_autofree char *cause =
+        explain_delay(state, service, alarm.worker, state_date_of(state, now_ms));
     problem_raise(list, PROBLEM_WAKEUPS_OVERDUE, service->name,
                   "the alarm of %s, or a message that it has sent, is overdue: %s", alarm.worker,
                   cause);

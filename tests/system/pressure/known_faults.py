@@ -70,12 +70,6 @@ def slow_handler_never_finishes(setting, load):
     return load.action == "very_slow" and load.way != "alarm"
 
 
-@known_fault({ISOLATION}, "gets 429", Setting(ROOM, max_running=3), Load("fail", "alarm", keys=3))
-def failing_alarms_lock_out_all_users(setting, load):
-    """A worker that only waits to repeat its alarm does not give way."""
-    return (load.action, load.way) == ("fail", "alarm") and load.fills_the_service(setting)
-
-
 @known_fault({ISOLATION, RECOVERY}, r"friend\d+ gets 50", Setting(ROOM), Load("exit", "message"))
 def one_message_takes_its_recipient_down(setting, load):
     """A message that ends its recipient's process is repeated for ever."""

@@ -36,6 +36,7 @@ WEIGHTS = {
 EXAMPLES = {
     "crowd_of_slow_sites": (Setting(SITE, max_running=3, start_s=0.5), Load("visit", keys=12)),
     "messages_to_sleepers": (Setting(ROOM, max_running=3), Load("slow", "message", keys=2)),
+    "failing_alarms": (Setting(ROOM, max_running=3), Load("fail", "alarm", keys=3)),
     "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),
     "sparse_file": (
         Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),

@@ -214,7 +214,7 @@ def test_a_group_call_returns_a_status_for_each_member(cluster):
     cluster.apply(
         [
             speaker("w", count=6, groups=["team"]),
-            speaker("deaf", "deaf", groups=["team"]),
+            speaker("deaf", "deaf", groups=["team"], shutdown_ms=1000),
             speaker("off", groups=["team"]),
             {"name": "plain", "command": ["/bin/sleep", "100000"], "groups": ["team"]},
         ]
@@ -389,7 +389,7 @@ def test_ten_stuck_children_with_full_backlogs_do_not_delay_another(cluster):
     if limit < 16384:
         pytest.skip("needs 16384 file descriptors")
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    stuck = speaker("stuck", command=["/bin/sleep", "100000"], count=10)
+    stuck = speaker("stuck", command=["/bin/sleep", "100000"], count=10, shutdown_ms=1000)
     cluster.apply([stuck, speaker("web")])
     cluster.wait_all_running(11)
     with contextlib.ExitStack() as stack:
@@ -409,8 +409,8 @@ def test_ten_stuck_children_with_full_backlogs_do_not_delay_another(cluster):
         for number in range(20):
             assert call(cluster, "web", number)["body"] == number, "the healthy child's reply"
     wait_until(
-        "abandoned calls leave the backlog",
-        lambda: cluster.request("POST", "/v1/names/stuck-0/call?timeout_ms=50", "1").status == 504,
+        "abandoned calls leave the server, but the child still owes their replies",
+        lambda: "not replied to" in call(cluster, "stuck-0", 1, status=(429,))["detail"],
     )
 
 

@@ -67,18 +67,48 @@ def test_the_worker_that_has_been_unused_longest_on_any_node_gives_way(cluster):
     assert not cluster.problems()
 
 
-def test_a_worker_does_not_give_way_before_it_has_read_an_accepted_message(cluster):
+def test_a_worker_does_not_give_way_before_it_has_handled_an_accepted_message(cluster):
     top = cluster.public_directory()
     top.chmod(0o777)
-    script = f"until test -e {top}/booted; do sleep 0.05; done; exec cat <&3 >>{top}/read"
+    script = f"""
+        read -r line <&3
+        until test -e {top}/go; do sleep 0.05; done
+        echo "$line" >>{top}/read
+        echo "$line" | sed s/message/reply/ >&3
+        exec sleep 1000
+    """
     limits = {"max_running": 1}
     deploy(cluster, command=["/bin/sh", "-c", script], handoff_timeout_ms=0, on_demand=limits)
     cluster.api("PUT", path("a"))
     cluster.api("POST", "/v1/names/room%2Fa/messages", b'"accepted"', 202)
     cluster.api("PUT", path("b"), status=429)
-    (top / "booted").touch()
+    (top / "go").touch()
     wait_until("b is awake", lambda: cluster.run("start", "room/b").returncode == 0)
     assert "accepted" in (top / "read").read_text()
+
+
+def hold_without_a_caller(cluster, release, key):
+    cluster.api("PUT", path(key))
+    cluster.api("POST", f"{path(key)}/call?timeout_ms=200", b'"hold"', 504)
+    wait_until("the handler runs", release.with_suffix(f".{key}").exists)
+
+
+def test_a_handler_keeps_its_worker_awake_after_its_caller_has_left(cluster):
+    release = deploy_workers(cluster, on_demand={"max_running": 1, "idle_ms": 200})
+    hold_without_a_caller(cluster, release, "a")
+    cluster.api("PUT", path("b"), status=429)
+    assert awake_keys(cluster) == "a"
+    release.touch()
+    expect_awake(cluster, "")
+
+
+def test_a_health_check_ends_a_handler_that_hangs(cluster):
+    check = ["/bin/sh", "-c", '! rm "$V.$BROOD_KEY.hung"']
+    health = {"command": check, "interval_ms": 100, "failures": 1}
+    release = deploy_workers(cluster, health=health, on_demand={"max_running": 1})
+    hold_without_a_caller(cluster, release, "a")
+    release.with_suffix(".a.hung").touch()
+    wait_until("b gets the place", lambda: cluster.run("start", "room/b").returncode == 0)
 
 
 @pytest.mark.parametrize("verdict", ["exit 0", "sleep 60"])

@@ -204,6 +204,53 @@ START_TEST(a_child_that_does_not_answer_is_not_waited_for)
 }
 END_TEST
 
+enum { SENDER_TIMES_OUT, SENDER_CANCELS, SENDER_IS_ONE_WAY, SENDER_KINDS };
+
+START_TEST(a_child_is_in_use_until_its_reply_although_nobody_waits_for_that)
+{
+    static struct result result;
+    struct channel_request request = order_of("message", "body", "1", &result);
+    enum channel_outcome refusal;
+    stepped_clock_begin();
+    request.timeout_ms = 500;
+    request.needs_reply = true;
+    struct channel_call *line = _i == SENDER_IS_ONE_WAY
+                                    ? channel_send(channels, &request, &refusal)
+                                    : channel_call(channels, &request, &refusal);
+    UNTIL(strstr(received->str, "\"body\":1}\n") != NULL);
+    if (_i == SENDER_CANCELS) channel_cancel(line);
+    uint64_t late_ms = clock_boot_ms() + 2 * request.timeout_ms;
+    UNTIL(clock_boot_ms() >= late_ms);
+    int told[] = {CHANNEL_TIMEOUT, NONE, CHANNEL_DONE};
+    ck_assert_int_eq(result.outcome, told[_i]);
+    channel_expire_calls(channels, "web");
+    ck_assert(channel_is_in_use(channels, "web") && channel_has_calls(channels, "web"));
+    reply(id_received(0), "null");
+    UNTIL(!channel_is_in_use(channels, "web"));
+    ck_assert_uint_eq(result.calls, _i == SENDER_CANCELS ? 0 : 1);
+}
+END_TEST
+
+START_TEST(a_child_that_never_replies_gets_a_bounded_number_of_calls)
+{
+    static struct result result;
+    struct channel_request request = order_of("message", "body", "1", &result);
+    enum channel_outcome refusal;
+    request.timeout_ms = 0;
+    request.is_idempotent = true; /* so it is not withdrawn */
+    for (unsigned i = 0; i < CHANNEL_CALLS_MAX - 1; i++)
+        channel_cancel(channel_call(channels, &request, &refusal));
+    ck_assert_ptr_nonnull(channel_call(channels, &request, &refusal));
+    ck_assert_ptr_null(channel_call(channels, &request, &refusal));
+    ck_assert_int_eq(refusal, CHANNEL_BUSY);
+    UNTIL(received->len > 0);
+    ck_assert_int_eq(result.outcome, NONE);
+    channels_end(channels, "web", 5, 1);
+    ck_assert_int_eq(result.outcome, CHANNEL_ENDED);
+    ck_assert_uint_eq(channels_take_cut_off(channels, "web"), 1);
+}
+END_TEST
+
 START_TEST(a_child_that_does_not_read_gets_no_more_than_the_bound)
 {
     g_autofree char *body = g_strnfill(60000, '1');
@@ -378,6 +425,9 @@ Suite *suite_channel(void)
     tcase_add_test(tests, each_call_gets_the_reply_with_its_id);
     tcase_add_test(tests, a_question_takes_the_next_answer_of_its_types);
     tcase_add_test(tests, a_child_that_does_not_answer_is_not_waited_for);
+    tcase_add_loop_test(tests, a_child_is_in_use_until_its_reply_although_nobody_waits_for_that, 0,
+                        SENDER_KINDS);
+    tcase_add_test(tests, a_child_that_never_replies_gets_a_bounded_number_of_calls);
     tcase_add_test(tests, a_child_that_does_not_read_gets_no_more_than_the_bound);
     tcase_add_test(tests, a_refused_call_returns_the_reason);
     tcase_add_test(tests, a_reply_sent_just_before_exit_is_delivered);
