@@ -11,6 +11,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/child/due_runs.c raft_fsm/child/due_runs.h \
 	raft_fsm/child/file_adoption.c raft_fsm/child/file_adoption.h \
 	raft_fsm/child/file_copies.c raft_fsm/child/file_copies.h \
+	raft_fsm/child/inbox_writes.c raft_fsm/child/inbox_writes.h \
 	raft_fsm/child/lifecycle.c raft_fsm/child/lifecycle.h \
 	raft_fsm/child/misplaced.c raft_fsm/child/misplaced.h \
 	raft_fsm/child/moves.c raft_fsm/child/moves.h \
@@ -79,6 +80,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
 	raft_fsm/rollout/deploy.c \
 	raft_fsm/rollout/engines.c raft_fsm/rollout/engines.h \
+	raft_fsm/rollout/inbox_delivery.c raft_fsm/rollout/inbox_delivery.h \
 	raft_fsm/rollout/per_node.c raft_fsm/rollout/per_node.h \
 	raft_fsm/rollout/preview.c \
 	raft_fsm/rollout/removal.c raft_fsm/rollout/removal.h \
@@ -125,6 +127,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/affinity.c raft_fsm/store/affinity.h \
 	raft_fsm/store/format.h \
 	raft_fsm/store/groups.c \
+	raft_fsm/store/inbox_changes.c \
+	raft_fsm/store/inboxes.c raft_fsm/store/inboxes.h raft_fsm/store/inboxes_internal.h \
 	raft_fsm/store/invariants.c \
 	raft_fsm/store/key_table.c raft_fsm/store/key_table.h \
 	raft_fsm/store/keys.c raft_fsm/store/keys.h raft_fsm/store/keys_internal.h \

@@ -11,6 +11,7 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/dynamic_users.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/runs.h"
@@ -68,6 +69,8 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->uid_key = g_strdup(state_uid_key(state));
     collected->proxy_url = g_strdup(server_settings_proxy_url(state_settings(state).servers));
     collected->children = state_assigned(state, name, index);
+    collected->inbox_news =
+        index > 0 ? children_collect(walk_inbox_news(state, name, index)) : NULL;
     collected->create_indexes = g_new(uint64_t, collected->children->len);
     for (guint i = 0; i < collected->children->len; i++)
         collected->create_indexes[i] = find_create_index(state, collected->children->pdata[i]);
@@ -90,6 +93,7 @@ void agent_assignments_clear(struct agent_assignments *collected)
     g_clear_pointer(&collected->uid_key, g_free);
     g_clear_pointer(&collected->proxy_url, g_free);
     g_clear_pointer(&collected->children, g_ptr_array_unref);
+    g_clear_pointer(&collected->inbox_news, g_ptr_array_unref);
     g_clear_pointer(&collected->secrets, g_hash_table_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
 }
@@ -247,15 +251,29 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
 }
 
 /* Spares the first process of an epoch the round trip of a request for its state. */
-static void add_states(Brood__Assignments *response, const GPtrArray *children)
+static void add_states(Brood__Assignments *response, const struct agent_assignments *collected)
 {
-    size_t bytes = 0;
-    EACH_POINTER (const struct child_record, child, children) {
+    size_t budget_bytes = STATES_BYTES;
+    g_autoptr(GHashTable) complete = g_hash_table_new(NULL, NULL);
+    EACH_POINTER (struct child_record, child, collected->children) {
         if (child->incarnation > 0 || child->want_down || !child_assigned_spec(child)->channel)
             continue;
-        bytes += stored_state_size(child->stored) + stored_state_receipt_bytes(child->stored);
-        if (bytes > STATES_BYTES) return;
-        MESSAGE_APPEND(response, states, state_response_new(child));
+        size_t bytes = stored_state_size(child->stored) +
+                       stored_state_receipt_bytes(child->stored) + inbox_size(child->inbox);
+        if (bytes > budget_bytes) break;
+        budget_bytes -= bytes;
+        MESSAGE_APPEND(response, states, state_response_new(child, collected->index));
+        /* Otherwise the agent may have loaded the state already. */
+        if (collected->after > 0 && child->epoch > collected->after)
+            g_hash_table_add(complete, child);
+    }
+    const GPtrArray *changed = collected->inbox_news ?: collected->children;
+    EACH_POINTER (const struct child_record, child, changed) {
+        if (child->inbox == NULL && child->assigned->inbox_index == 0) continue;
+        if (g_hash_table_contains(complete, child)) continue;
+        MESSAGE_APPEND(
+            response, states,
+            inbox_response_new(child, collected->after, collected->index, &budget_bytes));
     }
 }
 
@@ -280,14 +298,15 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     /* The response is complete up to our index, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. It must also get past a change
      * whose child has left the node since, or that change would end each of its polls at once. */
-    bool has_news =
-        all->len > 0 || collected->has_changed || collected->sweep_index > collected->after;
+    bool has_news = all->len > 0 || collected->has_changed ||
+                    collected->sweep_index > collected->after ||
+                    (collected->inbox_news != NULL && collected->inbox_news->len > 0);
     bool keeps_index = collected->after > 0 && !has_news;
     MESSAGE_SET(response, index, keeps_index ? collected->after : collected->index);
     MESSAGE_SET(response, session, collected->session);
     if (collected->sweep_index != 0) MESSAGE_SET(response, sweep_index, collected->sweep_index);
     response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
-    add_states(response, collected->children);
+    add_states(response, collected);
     return response;
 }
 

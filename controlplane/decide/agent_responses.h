@@ -19,6 +19,7 @@ struct agent_assignments {
     char *uid_key;            /* see state_uid_key */
     char *proxy_url;          /* see server_settings_proxy_url */
     GPtrArray *children;      /* struct child_record * */
+    GPtrArray *inbox_news;    /* likewise, those whose inboxes have changed; NULL if `after` is 0 */
     GHashTable *secrets;      /* child → GPtrArray of its Brood__SecretRecord * */
     GPtrArray *strays;        /* Brood__Stray * */
 };

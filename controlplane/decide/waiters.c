@@ -297,6 +297,15 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
     in_order(woken, from);
 }
 
+void waiters_wake_assignments(struct waiters *waiters, const char *node, uint64_t index,
+                              GPtrArray *woken)
+{
+    guint from = woken->len;
+    const struct event change = {.index = index, .node = node, .assignment = true};
+    wake_list(waiters, WAITER_ASSIGNMENTS, node, &change, NULL, woken);
+    in_order(woken, from);
+}
+
 void waiters_wake_index(struct waiters *waiters, uint64_t index, GPtrArray *woken)
 {
     guint from = woken->len;

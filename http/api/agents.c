@@ -26,6 +26,7 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
@@ -298,6 +299,7 @@ static bool has_only_new_children(struct request *request)
                    child->wanted_index == child->epoch && !child->is_worker;
         if (!only_new) break;
     }
+    only_new = only_new && !state_has_inbox_news(state, request->arguments[0], request->read.index);
     request_read_unlock(request);
     return only_new;
 }
@@ -366,6 +368,9 @@ static void refuse_states(Brood__Report *report)
     EACH_REPEATED (Brood__StateRequest, write, report->report, states) {
         if (write->change == NULL || write->handoff || write->resend) continue;
         g_clear_pointer(&write->patch, message_free);
+        EACH_REPEATED (Brood__InboxOperation, operation, write, operations)
+            message_free(operation);
+        write->n_operations = 0;
         message_free(write->change);
         write->change = message_new(&brood__stored_state__descriptor);
     }

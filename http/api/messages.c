@@ -20,6 +20,7 @@
 #include "lib/httpd/problem.h"
 #include "lib/model/json/json.h"
 #include "lib/model/spec/spec.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/worker_health.h"
 
@@ -421,6 +422,18 @@ static void evaluate_start(struct recipient *recipient, const struct state *stat
         set_result(recipient, "error", fault.code, g_strdup(fault.detail));
 }
 
+/* Records the result if a client has to wait for a full inbox. Other children do not, because two
+ * of them could wait for each other. With the read lock held. */
+static bool hold_back(struct recipient *recipient, const struct state *state, const char *name)
+{
+    if (recipient->message.frame.kind == FRAME_CHILD_CALL) return false;
+    const char *full = state_sender_held_by(state, name);
+    if (full == NULL) return false;
+    set_result(recipient, "error", FAULT_THROTTLED,
+               g_strdup_printf("it has sent messages to '%s', whose inbox is full", full));
+    return true;
+}
+
 /* Returns false if the recipient's result is final, as far as this server's state shows. */
 static bool try_recipient(struct recipient *recipient)
 {
@@ -435,6 +448,7 @@ static bool try_recipient(struct recipient *recipient)
     evaluate_start(recipient, state);
     bool may_start = delivery->start == OUTCOME(PENDING);
     if (denial != NULL) set_result(recipient, "error", denial->code, g_strdup(denial->detail));
+    else if (may_start && hold_back(recipient, state, name)) continues = true;
     else if (may_start && child == NULL) set_absent(recipient, state, name);
     else if (may_start) continues = send_to_child(recipient, state, child);
     bool is_sent = recipient->message.link != NULL;

@@ -52,7 +52,7 @@ struct http_thread {
     struct waiters *waiters;
     uint64_t events_position;         /* in the ring: up to where waiters have been notified */
     const struct events *events_ring; /* never dereferenced */
-    uint64_t notified_cluster_index, notified_leader, notified_tokens_index;
+    uint64_t notified_cluster_index, notified_leader, notified_tokens_index, notified_inbox_index;
     struct request *requests;                              /* all that exist */
     unsigned open_count, suspended_count, lingering_count; /* of these */
     bool closing;

@@ -7,6 +7,7 @@
 #include "http/forward/forward.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/keys.h"
 
 #define WAIT_DEFAULT_MS 30000
@@ -184,7 +185,9 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
 
     if (index >= state_index(state)) return false;
     switch (interest->kind) { /* some responses are known without looking at events */
-    case WAITER_ASSIGNMENTS: return state_node_wanted_index(state, interest->name) > index;
+    case WAITER_ASSIGNMENTS:
+        return state_node_wanted_index(state, interest->name) > index ||
+               state_has_inbox_news(state, interest->name, index);
     case WAITER_CHILD: {
         const struct child_record *child = state_child(state, interest->name);
         if (child != NULL) return child->modify_index > index;

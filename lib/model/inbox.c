@@ -33,11 +33,17 @@ static size_t length_of(const char *text)
     return text != NULL ? strlen(text) : 0;
 }
 
-static size_t size_of(const Brood__InboxMessage *message)
+size_t inbox_message_size(const Brood__InboxMessage *message)
 {
     return MESSAGE_OVERHEAD_BYTES + length_of(message->from) + length_of(message->to) +
            length_of(message->key) + length_of(message->body) + length_of(message->failure) +
            length_of(message->last_error);
+}
+
+bool inbox_message_is_troubled(const Brood__InboxMessage *message)
+{
+    if (message->state != INBOX_STATE(WAITING)) return message->state == INBOX_STATE(SET_ASIDE);
+    return message->failures > 0 || message->crashes > 0;
 }
 
 static bool is_before(const Brood__InboxMessage *message, uint64_t index, uint32_t number)
@@ -108,7 +114,7 @@ static void insert(struct inbox *inbox, Brood__InboxMessage *message)
 {
     guint position = position_of(inbox, message->index, message->number);
     g_ptr_array_insert(inbox->messages, (gint)position, message);
-    inbox->size += size_of(message);
+    inbox->size += inbox_message_size(message);
     if (is_before(message, inbox->arrival_index, inbox->arrival_number)) return;
     inbox->arrival_index = message->index;
     inbox->arrival_number = message->number;
@@ -128,7 +134,7 @@ void inbox_remove(struct inbox *inbox, const Brood__InboxMessage *message)
 {
     guint position = position_of(inbox, message->index, message->number);
     g_assert(position < inbox->messages->len && inbox->messages->pdata[position] == message);
-    inbox->size -= size_of(message);
+    inbox->size -= inbox_message_size(message);
     g_ptr_array_remove_index(inbox->messages, position);
 }
 
@@ -150,7 +156,8 @@ char *inbox_describe_failure(const char *code, const char *detail, enum delivere
                                         [DELIVERED_PARTLY] = "partly"};
     g_autoptr(cJSON) failure = cJSON_CreateObject();
     cJSON_AddStringToObject(failure, "code", code);
-    cJSON_AddStringToObject(failure, "detail", detail);
+    g_autofree char *valid_detail = g_utf8_make_valid(detail, -1);
+    cJSON_AddStringToObject(failure, "detail", valid_detail);
     cJSON_AddStringToObject(failure, "delivered", names[delivered]);
     if (error.size > 0) {
         g_autofree char *text = g_strndup(error.text, error.size);

@@ -25,6 +25,7 @@ struct inbox {
     size_t size;            /* see inbox_size */
     uint64_t arrival_index; /* of the last message that has arrived, even if it is gone */
     uint32_t arrival_number;
+    uint64_t due_ms; /* inbox_due_ms, once a server has stored it */
 };
 /* Returns a new inbox with the same messages. Cost: O(messages), without copying them. */
 struct inbox *inbox_copy(const struct inbox *inbox);
@@ -36,6 +37,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(inbox_scope, inbox_unref)
 size_t inbox_count(const struct inbox *inbox);
 /* The bytes that count towards the limits: the texts of each message, and a constant for each. */
 size_t inbox_size(const struct inbox *inbox);
+size_t inbox_message_size(const Brood__InboxMessage *message);
+/* Whether it is set aside, or waits to be tried again after a failure or a crash. */
+bool inbox_message_is_troubled(const Brood__InboxMessage *message);
 /* Borrowed until the inbox changes; NULL if there is no such message. */
 const Brood__InboxMessage *inbox_find(const struct inbox *inbox, uint64_t index, uint32_t number);
 

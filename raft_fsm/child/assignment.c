@@ -22,6 +22,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/removed_data.h"
 #include "raft_fsm/store/rollouts_internal.h"
@@ -325,6 +326,7 @@ static struct child_record *without_node(struct state *state, const struct child
     if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
+    child_drop_results(next);
     next->rare->restart_at_ms = 0; /* from now on, the servers decide when it restarts */
     return next;
 }

@@ -11,6 +11,7 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/rollouts_internal.h"
@@ -176,6 +177,7 @@ void child_erase(struct state *state, const struct child_record *child)
     }
     struct child_record *next = child_copy(child);
     copy_disown(state, next);
+    child_post_inbox(state, next, INBOX_RETURN);
     next->removing = true;
     next->desired = BROOD__DESIRED__DESIRED_STOPPED;
     shared_string_set(&next->reason, REASON_REMOVED);

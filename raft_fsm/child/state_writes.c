@@ -3,11 +3,13 @@
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
 #include "lib/model/state_patch.h"
+#include "raft_fsm/child/inbox_writes.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/state_internal.h"
@@ -24,11 +26,28 @@ static Brood__StateResponse *empty_response_new(const char *name, uint64_t epoch
     return response;
 }
 
-Brood__StateResponse *state_response_new(const struct child_record *child)
+Brood__StateResponse *state_response_new(const struct child_record *child, uint64_t index)
 {
     Brood__StateResponse *response = empty_response_new(child->name, child->epoch);
     Brood__StoredState stored = stored_state_message(child->stored);
     response->stored = message_copy(&stored.base);
+    response->inbox = inbox_part_new(child->inbox, 0, index);
+    return response;
+}
+
+Brood__StateResponse *inbox_response_new(const struct child_record *child, uint64_t after,
+                                         uint64_t index, size_t *budget_bytes)
+{
+    Brood__StateResponse *response = empty_response_new(child->name, child->epoch);
+    size_t bytes = 0;
+    EACH_INBOX_MESSAGE (message, child->inbox)
+        if (message->index > after) bytes += inbox_message_size(message);
+    if (after == 0 || child->assigned->inbox_edit_index > after || bytes > *budget_bytes) {
+        MESSAGE_SET(response, inbox_is_stale, true);
+        return response;
+    }
+    *budget_bytes -= bytes;
+    response->inbox = inbox_part_new(child->inbox, after, index);
     return response;
 }
 
@@ -98,12 +117,24 @@ static void record_limit(struct state *state, const struct child_record *child)
     child_store(state, next, NULL);
 }
 
+static void record_full_inbox(struct state *state, const struct child_record *child,
+                              const char *recipient)
+{
+    if (g_strcmp0(child->assigned->refused_by, recipient) == 0) return;
+    struct child_record *next = child_copy(child);
+    string_set(&next->assigned->refused_by, recipient);
+    state_load_child(state, next);
+}
+
 static void store(struct state *state, const struct child_record *child,
-                  const struct stored_state *stored, const Brood__StateRequest *request)
+                  const struct stored_state *stored, struct inbox_write *write,
+                  const Brood__StateRequest *request)
 {
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
     child_write_state(state, next, stored);
+    bool has_incident = write->has_interrupted;
+    inbox_write_apply(write, state, next);
     if (child->removing) removed_data_update_state(state, next);
     if (request->handoff && child_owes_handoff(child)) {
         handoff_record_export(state, next);
@@ -111,6 +142,8 @@ static void store(struct state *state, const struct child_record *child,
     } else if (is_first) {
         next->wanted_index = state->index; /* Assignment.has_state has changed */
         child_store(state, next, "state_stored");
+    } else if (has_incident) {
+        child_store(state, next, NULL);
     } else {
         /* No decision depends on the state, so a write neither wakes watchers nor fails a request
          * with If-Match. */
@@ -150,6 +183,10 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
         has_too_many_receipts(state, child) ? stored_state_apply_sparingly(child->stored, &change)
                                             : stored_state_apply(child->stored, &change);
     if (!stored_state_data_equal(child->stored, stored)) stored->changed_at_ms = state->stamp_ms;
+    /* The numbers of this epoch's operations need not continue those of a recovered state. */
+    if (child->stored != NULL && child->stored->index < child->epoch &&
+        (request->resend || change.has_operation_total))
+        stored->operation_total = change.operation_total;
     /* An agent refuses calls long before this, unless it is compromised. */
     if (stored_state_count_receipts(stored) > 3 * LIMIT_CURRENT_RECEIPTS)
         return REFUSAL(NOT_ASSIGNED);
@@ -157,7 +194,11 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
     bool is_last_chance = request->resend || (request->handoff && child->want_down);
     Brood__StateResponse__Refusal refusal =
         is_last_chance ? REFUSAL(NONE) : find_refusal(state, child, stored, disk_is_low);
-    if (refusal == REFUSAL(NONE)) store(state, child, stored, request);
+    g_auto(inbox_write_scope) write = {0};
+    if (refusal == REFUSAL(NONE))
+        refusal = inbox_write_prepare(&write, state, child, request, is_last_chance);
+    if (refusal == REFUSAL(NONE)) store(state, child, stored, &write, request);
+    else if (refusal == REFUSAL(INBOX_FULL)) record_full_inbox(state, child, write.full);
     else if (refusal == REFUSAL(LIMIT)) record_limit(state, child);
     return refusal;
 }
@@ -179,8 +220,11 @@ static void delete_if_requested(struct state *state, const struct child_record *
     const struct stored_state *stored = child->stored;
     if (!child->is_worker || child->removing || !stored->deletes_key || stored->outbox_size > 0)
         return;
-    removed_key_keep_earlier(state, child->name);
-    key_delete(state, child);
+    struct child_record *next = child_copy(child);
+    child_post_inbox(state, next, INBOX_FORWARD);
+    state_load_child(state, next);
+    removed_key_keep_earlier(state, next->name);
+    key_delete(state, next);
 }
 
 Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,
@@ -205,10 +249,12 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
         record_send_error(state, state_child(state, request->name), request->send_error);
 
     /* After a refusal, the agent cannot know whether an earlier attempt was applied. */
-    bool returns_state = is_holder && (request->load || refusal != REFUSAL(NONE));
-    Brood__StateResponse *response = returns_state
-                                         ? state_response_new(state_child(state, request->name))
-                                         : empty_response_new(request->name, request->epoch);
+    bool returns_state =
+        is_holder && refusal != REFUSAL(INBOX_FULL) && (request->load || refusal != REFUSAL(NONE));
+    /* More messages may arrive in this command. The agent gets them all with its assignments. */
+    Brood__StateResponse *response =
+        returns_state ? state_response_new(state_child(state, request->name), state->index - 1)
+                      : empty_response_new(request->name, request->epoch);
     if (refusal != REFUSAL(NONE)) MESSAGE_SET(response, refusal, refusal);
     if (!has_stored) return response;
     MESSAGE_SET(response, index, state->index);

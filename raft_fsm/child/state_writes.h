@@ -8,12 +8,17 @@
 
 #include "raft_fsm/store/state.h"
 
-/* Applies or refuses one request of `report`, whose change has passed stored_state_check. Returns
- * the response, for message_free. */
+/* Applies or refuses one request of `report`, which has passed stored_state_check and
+ * inbox_request_check. Returns the response, for message_free. */
 Brood__StateResponse *state_request_apply(struct state *state, const Brood__Report *report,
                                           const Brood__StateRequest *request);
-/* The stored state of an assigned child, for its agent. For message_free. */
-Brood__StateResponse *state_response_new(const struct child_record *child);
+/* The stored state of an assigned child, with the messages that have arrived up to `index`, for its
+ * agent. For message_free. */
+Brood__StateResponse *state_response_new(const struct child_record *child, uint64_t index);
+/* What has happened to its inbox after `after` (0: ever), up to `index`. If that takes more than
+ * `*budget_bytes`, which it reduces, the agent is told to load the inbox. For message_free. */
+Brood__StateResponse *inbox_response_new(const struct child_record *child, uint64_t after,
+                                         uint64_t index, size_t *budget_bytes);
 
 /* Checks an operator's replacement of `old` (NULL: nothing) by `text` (NULL: a deletion), for a
  * child with this spec. Returns false with a fault if it is invalid or exceeds a limit. */

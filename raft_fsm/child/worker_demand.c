@@ -7,6 +7,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/changes.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -269,7 +270,7 @@ uint64_t worker_unwanted_at_ms(const struct child_record *child)
     if (child->state == CHILD(STOPPING)) return 0;
     if (child->rare->awaits_place && child->rare->woken_for_alarm) return 0;
     /* Nothing renews the demand of an alarm. The readiness timeout limits this first attempt. */
-    bool has_alarm = stored_state_due_ms(child->stored) != 0;
+    bool has_alarm = worker_due_ms(child->stored, child->inbox) != 0;
     if (has_alarm && child->state == CHILD(STARTING) && child->rare->streak == 0 &&
         !child_is_unplaced(child))
         return 0;

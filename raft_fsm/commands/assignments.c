@@ -3,12 +3,14 @@
 #include "lib/model/json/json.h"
 #include "lib/model/spec/data_marks.h"
 #include "raft_fsm/child/assignment.h"
+#include "raft_fsm/child/inbox_writes.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/overlap.h"
 #include "raft_fsm/child/run_progress.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/inbox_delivery.h"
 #include "raft_fsm/store/data_locations.h"
 #include <string.h>
 
@@ -42,9 +44,11 @@ bool check_report(const struct state *state, const Brood__Report *command,
                              json_enum_name(&brood__child_state__descriptor, (int)status->state));
         }
     }
-    EACH_REPEATED (const Brood__StateRequest, request, command->report, states)
+    EACH_REPEATED (const Brood__StateRequest, request, command->report, states) {
         if (request->change != NULL && !stored_state_check(request->change, &result->fault))
             return false;
+        if (!inbox_request_check(request, &result->fault)) return false;
+    }
     return true;
 }
 
@@ -104,6 +108,7 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
         result->states = g_ptr_array_new_with_free_func(message_free);
     EACH_REPEATED (const Brood__StateRequest, request, command->report, states) {
         g_ptr_array_add(result->states, state_request_apply(state, command, request));
+        letters_deliver(state); /* they count for the limits of the next request */
         result->changed |=
             request->change != NULL || request->has_served || request->send_error != NULL;
     }

@@ -11,17 +11,6 @@
 
 /* ------------------------------------------------- the next due key, or NULL */
 
-static const struct key_record *due_alarm(const struct state *state, const struct key_table *table,
-                                          uint64_t date_ms)
-{
-    const struct key_record *key = key_table_first(table, KEYS_WITH_ALARM);
-    if (key == NULL || key->wake_at_ms > date_ms) return NULL;
-    const struct workload *service = state_service(state, table->head->workload);
-    bool must_wait = service->stopped || !service->wanted->spec->channel ||
-                     !worker_queue_takes_alarm(state, service->name);
-    return must_wait ? NULL : key;
-}
-
 static const struct key_record *due_expiry(const struct state *state, const struct key_table *table,
                                            uint64_t steady_ms)
 {
@@ -70,7 +59,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
     EACH_TREE_VALUE (const struct key_table, table, state->keys->tables) {
         if (table->head->sweep_after != NULL || service_restore_is_due(table) ||
             sleeper_trial_is_due(state, table->head->workload) ||
-            due_alarm(state, table, date_ms) != NULL ||
+            sleeper_due(state, table->head->workload, date_ms) != NULL ||
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
             is_deletion_old(table, steady_ms) || due_found_keys(state, table) != NULL ||
             removed_key_due(state, table->head->workload, steady_ms) != NULL ||
@@ -84,20 +73,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
 
 static bool wake_for_alarm(struct state *state, struct key_table *table)
 {
-    const struct key_record *key = due_alarm(state, table, state->stamp_ms);
-    if (key == NULL) return false;
-    const char *service = table->head->workload;
-    const struct stored_state *stored = key_table_stored(table, key);
-    struct fault fault;
-    if (stored != NULL &&
-        key_check_wake(state, state_service(state, service), key_text(key), &fault)) {
-        key_wake(state, service, key_text(key), PARAMETERS_NONE, WAKE_FOR_ALARM);
-        return true;
-    }
-    struct key_record *next = key_copy(key);
-    next->wake_at_ms = sleeper_wake_at_ms(state, stored);
-    key_table_put(table, next);
-    return true;
+    return sleeper_wake_if_due(state, table->head->workload);
 }
 
 static bool advance_queue(struct state *state, struct key_table *table)

@@ -8,6 +8,7 @@
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/worker_queue.h"
 #include "raft_fsm/child/workers.h"
+#include "raft_fsm/rollout/inbox_delivery.h"
 #include "raft_fsm/rollout/per_node.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/suspension.h"
@@ -79,6 +80,7 @@ static bool run_to_fixed_point(struct state *state)
         moves_advance(state);
         places_review(state);
         worker_queues_advance(state);
+        inboxes_advance(state);
         workers_follow_watches(state);
         if (!changes_are_pending(state)) stops_advance(state);
         /* Only now, because the engines must see a worker stop before its record goes. */
@@ -101,6 +103,7 @@ static void pause_endless_rollouts(struct state *state)
         at = g_tree_upper_bound(touched, rollout);
     }
     if (run_to_fixed_point(state)) return;
+    letters_deliver(state);
     stops_advance(state);
     sleepers_unload(state);
     changes_discard(state);

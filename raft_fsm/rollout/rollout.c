@@ -27,6 +27,7 @@
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/changes.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/reloads.h"
@@ -555,6 +556,8 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
     rollout_enter(state, rollout, end, reason);
     trials_review(state, rollout);
     if (end == ROLLOUT(SUCCEEDED)) worker_steps_clear_failures(state, rollout);
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        if (end == ROLLOUT(SUCCEEDED)) inboxes_touch_release(state, change->name);
     remove_emptied_workloads(state, rollout);
     releases_record_end(state, rollout);
 }

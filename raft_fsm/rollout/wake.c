@@ -9,6 +9,8 @@
 #include "raft_fsm/rollout/canary.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/copy_state.h"
+#include "raft_fsm/store/inboxes.h"
+#include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_keys.h"
 
 static bool refuse_at_limit(const struct workload *service, const char *limit, uint64_t value,
@@ -119,6 +121,36 @@ void key_wake(struct state *state, const char *service, const char *key,
     if (!joins) return;
     struct change *change = change_edit(state, state_change(state, service));
     change_amend(state, change);
+}
+
+const struct key_record *sleeper_due(const struct state *state, const char *service,
+                                     uint64_t date_ms)
+{
+    const struct key_record *key =
+        key_table_first(state_key_table(state, service), KEYS_WITH_ALARM);
+    if (key == NULL || key->wake_at_ms > date_ms) return NULL;
+    const struct workload *workload = state_service(state, service);
+    bool must_wait = workload->stopped || !workload->wanted->spec->channel ||
+                     !worker_queue_takes_alarm(state, service);
+    return must_wait ? NULL : key;
+}
+
+bool sleeper_wake_if_due(struct state *state, const char *service)
+{
+    const struct key_record *key = sleeper_due(state, service, state->stamp_ms);
+    if (key == NULL) return false;
+    struct key_table *table = state_key_table(state, service);
+    uint64_t due_ms = worker_due_ms(key_table_stored(table, key), key->inbox);
+    struct fault fault;
+    if (due_ms != 0 &&
+        key_check_wake(state, state_service(state, service), key_text(key), &fault)) {
+        key_wake(state, service, key_text(key), PARAMETERS_NONE, WAKE_FOR_ALARM);
+        return true;
+    }
+    struct key_record *next = key_copy(key);
+    next->wake_at_ms = sleeper_wake_at_ms(state, due_ms);
+    key_table_put(table, next);
+    return true;
 }
 
 void key_admit_found(struct state *state, const char *name)

@@ -23,6 +23,12 @@ bool key_check_wake(const struct state *state, const struct workload *service, c
  * then have to wait for a place. */
 void key_wake(struct state *state, const char *service, const char *key,
               struct parameters parameters, enum wake_cause cause);
+/* The sleeper of an on-demand service that is next to wake for its alarm or its messages, if it can
+ * at this date; or NULL. */
+const struct key_record *sleeper_due(const struct state *state, const char *service,
+                                     uint64_t date_ms);
+/* Wakes that sleeper, or postpones it if a limit forbids that. Returns false if there is none. */
+bool sleeper_wake_if_due(struct state *state, const char *service);
 /* Creates a sleeper for the found files of this name (raft_fsm/child/file_adoption.h), if there are
  * any and its service allows that key. No manifest would bring it back. */
 void key_admit_found(struct state *state, const char *name);

@@ -5,6 +5,7 @@
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/snapshot/snapshot_fields.h"
 #include "raft_fsm/store/copy_state.h"
+#include "raft_fsm/store/inboxes_internal.h"
 
 /* struct key_record and SnapshotKey */
 #define KEY_FIELDS(COPY, to, from)                                                                 \
@@ -34,6 +35,7 @@ void key_append(GByteArray *bytes, const Brood__KeyTable *head, const struct key
     KEY_FIELDS(COPY_FIELD, &message, key);
     message.copy_state = key->copy_state;
     message.stored = key->stored != NULL ? &stored : NULL;
+    if (key->inbox != NULL) MESSAGE_BORROW_ARRAY(&message, inbox, key->inbox->messages);
     message.node = (char *)key->node;
     message.data = key->data;
     message.rare = key->rare;
@@ -99,10 +101,11 @@ const char *key_restore(struct state *state, Brood__SnapshotKey *message)
     key->node = string_cache_get(state->strings, message->node);
     key->data = g_steal_pointer(&message->data);
     key->rare = g_steal_pointer(&message->rare);
-    if (!copy_is_consistent(key_file_copy(key))) {
-        key_unref(key);
-        return "the fields of a key's copy contradict its state";
-    }
-    key_table_put(table, key);
-    return NULL;
+    if (!inbox_restore(&key->inbox, message->inbox, message->n_inbox))
+        fault = "a key's inbox is invalid";
+    if (!copy_is_consistent(key_file_copy(key)))
+        fault = "the fields of a key's copy contradict its state";
+    if (fault != NULL) key_unref(key);
+    else key_table_put(table, key);
+    return fault;
 }

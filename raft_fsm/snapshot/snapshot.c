@@ -353,6 +353,7 @@ static void append_child(GByteArray *bytes, const struct child_record *child,
     message.status = &status;
     Brood__StoredState stored = stored_state_message(child->stored);
     if (child->stored != NULL) message.stored = &stored;
+    if (child->inbox != NULL) MESSAGE_BORROW_ARRAY(&message, inbox, child->inbox->messages);
     snapshot_append_as(bytes, KIND(CHILD), &message);
 }
 

@@ -15,6 +15,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/secret_store.h"
@@ -186,6 +187,8 @@ static const char *restore_child(struct state *state, Brood__SnapshotChild *mess
     restore_fields(child, message);
     const char *fault = restore_prefetch(child, message->prefetch);
     if (message->has_versions && child->files == NULL) fault = "a child's versions are invalid";
+    if (!inbox_restore(&child->inbox, message->inbox, message->n_inbox))
+        fault = "a child's inbox is invalid";
     if (fault == NULL) fault = child_check_invariants(child);
     if (fault == NULL && state_supervisor_slot(state, child->spec->application) == NULL)
         fault = "a child belongs to an application that does not exist";

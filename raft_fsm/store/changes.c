@@ -2,6 +2,7 @@
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/workloads_internal.h"
@@ -238,7 +239,7 @@ bool changes_are_pending(const struct state *state)
            g_tree_nnodes(state->workloads->touched_nodes) > 0 ||
            g_tree_nnodes(state->touched_sidecars) > 0 || g_tree_nnodes(state->restarting) > 0 ||
            g_tree_nnodes(state->touched_surges) > 0 || g_tree_nnodes(state->touched_watches) > 0 ||
-           waiting_moves_are_touched(state->waiting_moves);
+           waiting_moves_are_touched(state->waiting_moves) || inboxes_are_pending(state->inboxes);
 }
 
 void changes_discard(struct state *state)
@@ -256,6 +257,7 @@ void changes_discard(struct state *state)
     g_tree_remove_all(state->touched_surges);
     g_tree_remove_all(state->touched_watches);
     g_tree_remove_all(state->restarting);
+    inboxes_discard_marks(state->inboxes);
     g_ptr_array_set_size(state->workloads->retired, 0);
     g_ptr_array_unref(waiting_moves_take_touched(state->waiting_moves));
 }

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/availability.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/replica_counts.h"
@@ -258,6 +259,7 @@ const char *state_check_invariants(const struct state *state)
     if (broken == NULL) broken = blobs_check_invariants(state);
     if (broken == NULL) broken = data_check_invariants(state);
     if (broken == NULL) broken = keys_check_invariants(state);
+    if (broken == NULL) broken = inboxes_check_invariants(state);
     EACH_NODE (node, state, NULL)
         if (broken == NULL) broken = audit_node(node, &audit);
     EACH_SUPERVISOR (supervisor, state, NULL)

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/versions.h"
 #include <string.h>
@@ -27,6 +28,7 @@ struct key_record *key_copy(const struct key_record *key)
     record_copy_part(copy, key, offsetof(struct key_record, release),
                      offsetof(struct key_record, name));
     stored_state_ref(copy->stored);
+    inbox_ref(copy->inbox);
     saved_files_ref(copy->files);
     shared_string_ref(copy->node);
     if (key->data != NULL) copy->data = message_copy(&key->data->base);
@@ -45,13 +47,14 @@ void key_discard_state(const struct state *state, struct key_record *key, uint64
     saved_files_set(&key->files, versions_after_discard(state, key, index));
     g_autoptr(stored_state_scope) stored = key->stored;
     key->stored = stored_state_without_data(stored);
-    key->wake_at_ms = 0;
+    key->wake_at_ms = worker_due_ms(NULL, key->inbox);
 }
 
 void key_unref(struct key_record *key)
 {
     if (!g_atomic_int_dec_and_test(&key->references)) return;
     stored_state_unref(key->stored);
+    inbox_unref(key->inbox);
     saved_files_unref(key->files);
     shared_string_unref(key->node);
     message_free(key->data);
@@ -93,8 +96,8 @@ static int compare_alarms(const char *a, const char *b)
 
 static int compare_postponed_alarms(const char *a, const char *b)
 {
-    uint64_t left = stored_state_due_ms(record_of(a)->stored);
-    uint64_t right = stored_state_due_ms(record_of(b)->stored);
+    uint64_t left = worker_due_ms(record_of(a)->stored, record_of(a)->inbox);
+    uint64_t right = worker_due_ms(record_of(b)->stored, record_of(b)->inbox);
     return compare_unsigned(left, right) ?: strcmp(a, b);
 }
 
@@ -121,7 +124,8 @@ static bool is_failing(const struct key_record *key)
                             rare->failed_ms != 0 || rare->killed_index > key->epoch);
 }
 
-static bool belongs_to(const struct key_record *key, enum key_index index)
+static bool belongs_to(const struct key_table *table, const struct key_record *key,
+                       enum key_index index)
 {
     switch (index) {
     case KEYS_HEALTHY: return key->incarnation > 0 && key_failure(key) == NULL;
@@ -131,9 +135,11 @@ static bool belongs_to(const struct key_record *key, enum key_index index)
                (key->rare != NULL && key->rare->restore_error != NULL);
     case KEYS_ON_TRIAL: return key->rare != NULL && key->rare->trial != NULL;
     case KEYS_WITH_RECEIPTS: return stored_state_receipt_bytes(key->stored) > 0;
-    case KEYS_WITHOUT_ALARM: return key->wake_at_ms == 0;
-    case KEYS_WITH_POSTPONED_ALARM:
-        return key->stored != NULL && key->wake_at_ms > stored_state_due_ms(key->stored);
+    case KEYS_WITH_MESSAGES: return key->inbox != NULL;
+    case KEYS_WITHOUT_ALARM: /* a key does not expire with messages, but a removal does */
+        return key->wake_at_ms == 0 &&
+               (key->inbox == NULL || table->head->kind == TABLE(REMOVED_SINGLY));
+    case KEYS_WITH_POSTPONED_ALARM: return key->wake_at_ms > worker_due_ms(key->stored, key->inbox);
     default: return key->wake_at_ms != 0;
     }
 }
@@ -166,7 +172,9 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
         return;
     }
     for (enum key_index index = 0; index < KEY_INDEXES; index++)
-        if (belongs_to(key, index)) count_in_index(table->indexes[index], key, one_more);
+        if (belongs_to(table, key, index)) count_in_index(table->indexes[index], key, one_more);
+    if (table->inboxes != NULL)
+        inboxes_count(table->inboxes, table->head->workload, key->name, key->inbox, one_more);
     size = stored_state_size(key_table_stored(table, key));
     table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
     if (key->rare != NULL)
@@ -258,6 +266,15 @@ void key_table_discard_states(struct key_table *table, uint64_t index)
     table->head->discarded_index = index + 1;
     table->state_bytes = 0;
     string_set(&table->head->sweep_after, "");
+}
+
+void key_table_share_inboxes(struct key_table *table, struct inboxes *inboxes)
+{
+    if (table->inboxes != NULL) return;
+    table->inboxes = inboxes;
+    struct name_cursor names = name_set_after(table->indexes[KEYS_WITH_MESSAGES], NULL);
+    for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
+        inboxes_count(inboxes, table->head->workload, key->name, key->inbox, true);
 }
 
 void key_table_put(struct key_table *table, struct key_record *key)

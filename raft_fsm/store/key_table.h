@@ -40,6 +40,7 @@ struct key_table {
     /* Only while its service exists: */
     struct key_totals children; /* of the workers that have child records */
     struct worker_places places;
+    struct inboxes *inboxes;  /* the state's, which count its keys */
     uint64_t max_state_bytes; /* these two are from the newest spec */
     uint32_t max_running;
 };
@@ -56,6 +57,8 @@ const struct stored_state *key_table_stored(const struct key_table *table,
                                             const struct key_record *key);
 /* Discards the states of all keys at once, in the command with this index. */
 void key_table_discard_states(struct key_table *table, uint64_t index);
+/* Makes the indexes of inboxes count the table's keys from now on. */
+void key_table_share_inboxes(struct key_table *table, struct inboxes *inboxes);
 /* Takes ownership of the record, which replaces one of the same name. */
 void key_table_put(struct key_table *table, struct key_record *key);
 /* `key` must be in the table, possibly as a deleted one, and is invalid afterwards. */

@@ -6,6 +6,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/versions.h"
@@ -82,6 +83,7 @@ void keys_follow_service(struct state *state, const struct workload *service)
     table->max_state_bytes = limits->max_state_bytes;
     table->max_running = limits->max_running;
     keys_index_crowded(state, table);
+    key_table_share_inboxes(table, state->inboxes);
 }
 
 void keys_count_child(struct state *state, const struct child_record *child, bool one_more)
@@ -110,9 +112,8 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
 
 /* ------------------------------------------------------ from a child to a key */
 
-uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state *stored)
+uint64_t sleeper_wake_at_ms(const struct state *state, uint64_t due_ms)
 {
-    uint64_t due_ms = stored_state_due_ms(stored);
     if (due_ms == 0 || due_ms > state->stamp_ms) return due_ms;
     uint64_t overdue_ms = state->stamp_ms - due_ms;
     return state->stamp_ms + CLAMP(overdue_ms, ALARM_RETRY_MIN_MS, ALARM_RETRY_MAX_MS);
@@ -188,8 +189,8 @@ struct key_record *key_of_worker(const struct state *state, const struct child_r
     const struct version newest = saved_files_current(worker->files);
     bool is_given = worker->stored != NULL && worker->stored->index == state->index &&
                     newest.origin != ORIGIN(SAVE) && newest.saved_at == state->stamp_ms;
-    key->wake_at_ms =
-        is_given ? stored_state_due_ms(worker->stored) : sleeper_wake_at_ms(state, worker->stored);
+    uint64_t due_ms = stored_state_due_ms(worker->stored);
+    key->wake_at_ms = is_given ? due_ms : sleeper_wake_at_ms(state, due_ms);
     key->node = string_cache_get(state->strings, last_node(worker));
     key->rare = lasting_rare_fields(state, worker);
     key_take_copy(key, child_file_copy(worker));
@@ -205,12 +206,26 @@ void sleeper_store(struct state *state, const struct child_record *worker)
     key_table_put(state_key_table(state, worker->spec->service), key_of_worker(state, worker));
 }
 
+/* Messages wait like an overdue alarm only if the last process has made no progress with them. */
+static void take_inbox(const struct state *state, struct key_record *key,
+                       const struct child_record *worker)
+{
+    key->inbox = inbox_ref(worker->inbox);
+    uint64_t at_ms = worker_due_ms(NULL, key->inbox);
+    if (at_ms == 0) return;
+    bool has_moved = worker->rare->inbox_moved_index > worker->epoch;
+    if (!has_moved || key_failure(key) != NULL) at_ms = sleeper_wake_at_ms(state, at_ms);
+    key->wake_at_ms = key->wake_at_ms != 0 ? MIN(key->wake_at_ms, at_ms) : at_ms;
+}
+
 void sleepers_unload(struct state *state)
 {
     GTree *asleep = state->keys->asleep;
     while (g_tree_nnodes(asleep) > 0) {
         const struct child_record *worker = g_tree_node_value(g_tree_node_first(asleep));
-        sleeper_store(state, worker);
+        struct key_record *key = key_of_worker(state, worker);
+        take_inbox(state, key, worker);
+        key_table_put(state_key_table(state, worker->spec->service), key);
         state_unload_child(state, worker->name);
     }
 }
@@ -264,6 +279,7 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     bool is_discarded = key->modify_index < table->head->discarded_index;
     next->stored =
         is_discarded ? stored_state_without_data(key->stored) : stored_state_ref(key->stored);
+    next->inbox = inbox_ref(key->inbox);
     if (is_discarded) {
         g_clear_pointer(&next->rare->conflict_state, message_free);
         g_clear_pointer(&next->rare->trial, message_free);
@@ -335,6 +351,7 @@ void sleeper_delete(struct state *state, const struct key_record *key, const cha
     state_emit(state, &event);
     state->children_index = state->index;
     files_record_release(state, key->name, key->files, key->copy_epoch);
+    state_post_inbox(state, key->name, key->inbox, INBOX_RETURN);
     key_table_keep_receipts(table, key->name, key->stored, state->steady_ms);
     key_table_remove(table, key);
 }

@@ -21,8 +21,9 @@ struct key_record {
     uint64_t create_index, modify_index;
     uint64_t epoch, started_at_ms;
     uint64_t used_ms;            /* steady time: when it fell asleep, or its state was replaced */
-    uint64_t wake_at_ms;         /* the date at which it is woken for its alarm; 0: it has none */
+    uint64_t wake_at_ms;         /* the date at which it is woken (worker_due_ms); 0: never */
     struct stored_state *stored; /* may have been discarded: read it with key_table_stored */
+    struct inbox *inbox;
     struct saved_files *files;
     uint64_t copy_epoch;
     const char *node;          /* where it ran last, or NULL; a shared string */
@@ -63,8 +64,9 @@ enum key_index {
     KEYS_WITH_FILE_ERROR, /* their files could not be saved or restored */
     KEYS_ON_TRIAL,        /* see ChildRare.trial; in the order of their rollouts */
     KEYS_WITH_RECEIPTS,
+    KEYS_WITH_MESSAGES,
     KEYS_WITHOUT_ALARM,
-    KEYS_WITH_ALARM,           /* in the order of wake_at_ms */
+    KEYS_WITH_ALARM,           /* or with a message to handle; in the order of wake_at_ms */
     KEYS_WITH_POSTPONED_ALARM, /* those of them that wake after it, in the order of the alarms */
     KEY_INDEXES,
 };

@@ -44,15 +44,16 @@ void sleepers_unload(struct state *state);
 /* Like key_as_child, for a record in the table of a removed workload, whose last spec is `spec`. */
 struct child_record *removed_as_child(const struct key_table *table, const struct spec *spec,
                                       const struct key_record *key);
-/* The key record of a worker, which is in no table yet. */
+/* The key record of a worker, which is in no table yet. It has no inbox. */
 struct key_record *key_of_worker(const struct state *state, const struct child_record *worker);
-/* Stores the key record of a worker whose child record the caller is about to remove. */
+/* Stores the key record of a worker whose child record the caller is about to remove with its
+ * inbox. */
 void sleeper_store(struct state *state, const struct child_record *worker);
 /* Deletes a sleeper with its state, and adds an event. `reason` may be NULL. */
 void sleeper_delete(struct state *state, const struct key_record *key, const char *reason);
-/* The date at which to wake a sleeper for the alarm in `stored`; 0 if there is none. An alarm that
- * is overdue has just failed, so it waits for as long again, within bounds. */
-uint64_t sleeper_wake_at_ms(const struct state *state, const struct stored_state *stored);
+/* The date at which to wake a sleeper for a worker_due_ms; 0 for 0. What is overdue has just
+ * failed, so it waits for as long again, within bounds. */
+uint64_t sleeper_wake_at_ms(const struct state *state, uint64_t due_ms);
 
 /* Does adoption_confirm for all sleepers of a service at once, and ignores any other name. */
 void sleepers_confirm(struct state *state, const char *service);

@@ -145,6 +145,7 @@ struct child_record *child_copy(const struct child_record *child)
     copy->rare = group_copy(&child->rare->base, &rare_defaults.base);
     copy->assigned = group_copy(&child->assigned->base, &assigned_defaults.base);
     stored_state_ref(copy->stored);
+    inbox_ref(copy->inbox);
     saved_files_ref(copy->files);
     copy->prefetch = NULL;
     child_set_prefetch(copy, child->prefetch);
@@ -193,6 +194,7 @@ void child_unref(struct child_record *child)
     child_set_rare(child, NULL);
     child_set_prefetch(child, NULL);
     stored_state_unref(child->stored);
+    inbox_unref(child->inbox);
     saved_files_unref(child->files);
     g_free(child->rendered_child);
     g_free(child->rendered_name);

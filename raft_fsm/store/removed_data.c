@@ -4,6 +4,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts.h"
@@ -46,6 +47,26 @@ GPtrArray *key_tables_named(const struct state *state, const char *workload)
         g_ptr_array_add(tables, table);
     }
     return tables;
+}
+
+struct key_table *removed_data_table_of(const struct state *state, const char *name)
+{
+    g_autofree char *service = key_name_service(name);
+    struct key_table *latest = NULL;
+    /* A replica's name begins with that of its service, followed by a hyphen. */
+    g_autofree char *workload = g_strdup(service ?: name);
+    for (char *end = strchr(workload, '\0'); end != NULL;
+         end = service == NULL ? strrchr(workload, '-') : NULL) {
+        *end = '\0';
+        g_autoptr(GPtrArray) tables = key_tables_named(state, workload);
+        EACH_POINTER (struct key_table, table, tables) {
+            const Brood__KeyTable *head = table->head;
+            if (head->kind == TABLE(FOUND_FILES) || key_table_get(table, name) == NULL) continue;
+            if (!head->has_removed_ms) return table;
+            if (latest == NULL || head->removed_ms > latest->head->removed_ms) latest = table;
+        }
+    }
+    return latest;
 }
 
 void removed_table_put(struct state *state, const Brood__KeyTable *head, struct key_record *record)
@@ -117,7 +138,7 @@ void removed_data_keep(struct state *state, const struct workload *workload,
         return;
     }
     bool may_hand_off = child->node != NULL && child_assigned_spec(child)->hands_off;
-    bool keeps_state = child->stored != NULL || may_hand_off;
+    bool keeps_state = child->stored != NULL || child->inbox != NULL || may_hand_off;
     if (!keeps_state && !has_files_to_keep(child)) return;
     struct key_record *record = key_record_new(child->name);
     if (keeps_state) record->create_index = child->create_index;
@@ -162,7 +183,7 @@ void removed_data_update_state(struct state *state, const struct child_record *c
     struct key_record *record = key_copy(key_table_get(table, child->name));
     key_write_state(state, record, child->stored);
     if (child->is_worker && table->head->kind != TABLE(REMOVED_SINGLY))
-        record->wake_at_ms = sleeper_wake_at_ms(state, child->stored);
+        record->wake_at_ms = sleeper_wake_at_ms(state, worker_due_ms(child->stored, record->inbox));
     key_table_put(table, record);
 }
 
@@ -201,6 +222,7 @@ bool removed_data_inherit(struct state *state, struct child_record *next,
     if (record == NULL) return false;
     bool resumes = removed != NULL && record->create_index == removed->create_index;
     child_set_stored(next, stored_state_ref(record->stored));
+    child_inherit_inbox(state, next, record->inbox);
     if (record->files != NULL) inherit_files(state, next, record);
     if (removed == NULL && record->rare != NULL && record->rare->trial != NULL)
         next->rare->trial = message_copy(&record->rare->trial->base);
@@ -267,11 +289,25 @@ void removed_data_follow(struct state *state, const struct workload *old,
     g_tree_insert(state->keys->tables, table->head->workload, table);
 }
 
+static void return_messages(struct state *state, struct key_table *table)
+{
+    for (const struct key_record *key;
+         (key = key_table_first(table, KEYS_WITH_MESSAGES)) != NULL;) {
+        state_post_inbox(state, key->name, key->inbox, INBOX_RETURN);
+        struct key_record *next = key_copy(key);
+        inbox_set(&next->inbox, NULL);
+        next->wake_at_ms = stored_state_due_ms(key_table_stored(table, key));
+        key_table_put(table, next);
+    }
+    table->inboxes = NULL;
+}
+
 void removed_data_end_workload(struct state *state, const struct workload *workload)
 {
     refile_removed_keys(state, workload, workload);
     struct key_table *table = state_key_table(state, workload->name);
     if (table != NULL) {
+        return_messages(state, table);
         g_tree_remove(state->keys->crowded, workload->name);
         g_tree_steal(state->keys->tables, workload->name);
         table->head->kind = TABLE(REMOVED_KEYS);
@@ -358,8 +394,8 @@ bool removed_table_has_data(const struct key_table *table)
     if (table->head->kind != TABLE(REMOVED_CHILDREN)) return name_set_count(table->keys) > 0;
     struct name_cursor names = name_set_after(table->keys, NULL);
     for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
-        if (stored_state_has_data(key->stored) || saved_files_has_versions(key->files) ||
-            key_has_unsaved_files(key))
+        if (stored_state_has_data(key->stored) || key->inbox != NULL ||
+            saved_files_has_versions(key->files) || key_has_unsaved_files(key))
             return true;
     return false;
 }

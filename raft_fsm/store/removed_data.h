@@ -3,7 +3,7 @@
  *
  * They belong to a workload's name in one application, return whenever that application creates
  * the name again, and stay until they are purged. Removing or creating a service moves its whole
- * table, and visits no key. */
+ * table, and visits only the keys that have messages. */
 #ifndef BROOD_RAFT_FSM_STORE_REMOVED_DATA_H
 #define BROOD_RAFT_FSM_STORE_REMOVED_DATA_H
 
@@ -21,6 +21,9 @@ struct key_table *removed_table_for(const struct state *state, const char *workl
 /* All tables of the name in any application, including that of an existing service. The array
  * borrows them, and the caller unrefs it. */
 GPtrArray *key_tables_named(const struct state *state, const char *workload);
+/* The table that keeps the data of the removed child or key of this name, or NULL. If there are
+ * several, it is that of the latest removal. */
+struct key_table *removed_data_table_of(const struct state *state, const char *name);
 /* Takes ownership of the record, and releases the files of one that it replaces. Creates the table
  * if necessary, with a copy of `head`. */
 void removed_table_put(struct state *state, const Brood__KeyTable *head, struct key_record *record);

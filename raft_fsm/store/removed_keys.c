@@ -1,6 +1,7 @@
 #include "raft_fsm/store/removed_keys.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/versions.h"
 
@@ -65,6 +66,7 @@ static void keep_until(struct state *state, const char *service, struct key_reco
     head.spec = (ProtobufCBinaryData){spec->size, (uint8_t *)spec->packed};
     key->used_ms = until_ms;
     key->wake_at_ms = 0;
+    inbox_set(&key->inbox, NULL); /* the deletion posts it */
     removed_table_put(state, &head, key);
 }
 
@@ -95,6 +97,7 @@ void removed_key_inherit(struct state *state, struct child_record *next)
     struct key_table *table = table_of_key(state, next->name);
     const struct key_record *key = key_table_get(table, next->name);
     if (key == NULL) return;
+    child_inherit_inbox(state, next, key->inbox);
     if (has_versions_to_inherit(key)) {
         const struct version current = saved_files_current(key->files);
         Brood__EarlierKey earlier = BROOD__EARLIER_KEY__INIT;
@@ -130,7 +133,7 @@ void removed_key_bring_back(struct state *state, const struct key_record *key)
     /* States that were discarded meanwhile did not include this one. */
     next->modify_index = MAX(next->modify_index, table->head->discarded_index);
     next->used_ms = state->steady_ms;
-    next->wake_at_ms = sleeper_wake_at_ms(state, next->stored);
+    next->wake_at_ms = sleeper_wake_at_ms(state, worker_due_ms(next->stored, next->inbox));
     stored_state_unref(key_table_take_receipts(table, next->name)); /* it has them itself */
     removed_table_remove(state, removed, key_table_get(removed, next->name));
     key_table_put(table, next);

@@ -12,6 +12,7 @@
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/format.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_keys.h"
 #include "raft_fsm/store/rollouts_internal.h"
@@ -98,6 +99,7 @@ struct state *state_new(void)
     state->blobs = blobs_new();
     state->claims = claims_new();
     state->keys = keys_new();
+    state->inboxes = inboxes_new();
     state->files_journal = files_journal_new();
     state->retained = retained_locations_new(state->claims);
     state->workloads = workloads_new();
@@ -142,6 +144,7 @@ void state_free(struct state *state)
     availability_free(state->availability);
     blobs_free(state->blobs);
     keys_free(state->keys);
+    inboxes_free(state->inboxes);
     files_journal_free(state->files_journal);
     retained_locations_free(state->retained);
     g_tree_unref(state->claims);

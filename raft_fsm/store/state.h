@@ -8,6 +8,7 @@
 #define BROOD_RAFT_FSM_STORE_STATE_H
 
 #include "lib/model/fault.h"
+#include "lib/model/inbox.h"
 #include "lib/model/machine.h"
 #include "lib/model/schema/storage.pb-c.h"
 #include "lib/model/stored_state.h"
@@ -104,9 +105,10 @@ struct child_record {
     /* Never NULL. Stored records that have only its defaults share one read-only instance; a record
      * that is being edited has its own. */
     Brood__ChildRare *rare;
-    /* These two are not in `rare`, so that a copy of the record shares their bulk. */
+    /* These are not in `rare`, so that a copy of the record shares their bulk. */
     struct prefetch *prefetch;   /* NULL, unless an older generation is still running */
     struct stored_state *stored; /* NULL: none */
+    struct inbox *inbox;         /* NULL: it has no messages */
     struct saved_files *files;   /* its versions; NULL: none */
     uint64_t copy_epoch;         /* see copy_state.h */
     uint64_t generation;

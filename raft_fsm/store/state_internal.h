@@ -132,6 +132,7 @@ struct state {
     struct availability *availability;
     struct workloads *workloads;
     struct keys *keys;
+    struct inboxes *inboxes;
     struct rollouts *rollouts;
     struct applications *applications;
     GHashTable *penalised;           /* child → set of the nodes on which it has had a penalty */

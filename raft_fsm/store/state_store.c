@@ -15,6 +15,7 @@
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/secret_store.h"
@@ -110,6 +111,7 @@ static void count_child(struct state *state, struct supervisor_slot *supervisor,
     memory_sums_count(state->memory, child, one_more);
     claims_count(state->claims, child->name, child->spec, claims_of(child), one_more);
     keys_count_child(state, child, one_more);
+    inboxes_count_child(state->inboxes, child, one_more);
     dependents_count(state->dependents, child, one_more);
     schedules_count(state, child, one_more);
     if (child_waits_to_leave(child)) waiting_moves_count(state->waiting_moves, child, one_more);
@@ -304,6 +306,8 @@ void state_remove_child(struct state *state, const char *name)
     g_assert(old != NULL);
     state->specs_index = state->index;
     files_record_release(state, old->name, old->files, old->copy_epoch);
+    /* What a stopping child still has was sent to its name after its removal. */
+    state_post_inbox(state, name, old->inbox, old->removing ? INBOX_FORWARD : INBOX_RETURN);
     add_child_event(state, "removed", old, NULL, NULL);
     if (!old->is_worker) data_retain(state, old); /* a key that is created again starts afresh */
     g_autofree char *workload = g_strdup(child_workload_name(old));

@@ -5,6 +5,7 @@
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/worker_health.h"
@@ -25,7 +26,7 @@ static int compare_arrivals(const void *a, const void *b)
 /* 0 if it has no alarm. */
 static uint64_t alarm_date(const struct child_record *worker)
 {
-    uint64_t due_ms = stored_state_due_ms(worker->stored);
+    uint64_t due_ms = worker_due_ms(worker->stored, worker->inbox);
     if (due_ms == 0) return 0;
     return due_ms + (child_serves(worker) ? ALARM_HANDLING_MS : 0);
 }
@@ -234,7 +235,7 @@ struct pending_alarm service_first_alarm(const struct state *state, const char *
     for (size_t i = 0; i < G_N_ELEMENTS(sleepers); i++) {
         if (sleepers[i] == NULL) continue;
         const struct stored_state *stored = key_table_stored(table, sleepers[i]);
-        uint64_t due_ms = stored_state_due_ms(stored);
+        uint64_t due_ms = worker_due_ms(stored, sleepers[i]->inbox);
         if (due_ms != 0 && (first.worker == NULL || due_ms < first.at_ms))
             first = (struct pending_alarm){sleepers[i]->name, due_ms};
     }

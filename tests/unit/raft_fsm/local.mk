@@ -21,6 +21,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_file_adoption.c \
 	tests/unit/raft_fsm/test_files.c \
 	tests/unit/raft_fsm/test_handoff.c \
+	tests/unit/raft_fsm/test_inboxes.c \
 	tests/unit/raft_fsm/test_keys.c \
 	tests/unit/raft_fsm/test_lease_settings.c \
 	tests/unit/raft_fsm/test_main.c \
@@ -67,7 +68,7 @@ tests_unit_raft_fsm_test_raft_fsm_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=rollout_adv
 tests/unit/raft_fsm/state_values.$(OBJEXT): tests/unit/raft_fsm/state_fields.inc
 tests/unit/raft_fsm/state_fields.inc: tests/unit/raft_fsm/state_fields.py \
 		$(wildcard $(srcdir)/raft_fsm/store/*.[ch] $(srcdir)/lib/model/stored_state.[ch]) \
-		lib/model/saved_files.h
+		lib/model/inbox.h lib/model/saved_files.h
 	$(AM_V_GEN)$(MKDIR_P) $(@D) && $(PYTHON) -B $< $(srcdir) >$@.new && mv $@.new $@
 endif
 EXTRA_DIST += tests/unit/raft_fsm/state_fields.py

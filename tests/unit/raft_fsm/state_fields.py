@@ -11,7 +11,12 @@ import pathlib
 import re
 import sys
 
-SOURCES = ["raft_fsm/store/*.[ch]", "lib/model/stored_state.[ch]", "lib/model/saved_files.h"]
+SOURCES = [
+    "raft_fsm/store/*.[ch]",
+    "lib/model/inbox.h",
+    "lib/model/stored_state.[ch]",
+    "lib/model/saved_files.h",
+]
 
 # Members that may differ after a restore, by reason. Reference counts are left out too.
 NOT_STORED = {
@@ -24,12 +29,13 @@ NOT_STORED = {
         workloads.retired workloads.touched_nodes
         waiting_moves.touched rollouts.touched rollouts.acting
         rollout.touched_first rollout.touched_end rollout.changed step.touched
-        keys.asleep key_totals.asleep state.begun_steps dependents.touched""",
+        keys.asleep key_totals.asleep state.begun_steps dependents.touched
+        inbox.arrival_index inbox.arrival_number""",
     "points to values that are listed elsewhere": """
         step.change change.rollout rollout.names rollout.policies idempotency.link
-        retained_locations.claims""",
+        retained_locations.claims key_table.inboxes""",
     "an index that the invariants compare with a new one": """
-        rollout.index state.availability workloads.replica_counts""",
+        rollout.index state.availability workloads.replica_counts state.inboxes""",
     "local to one server": """
         state.kills state.routes_index tokens.index events.size_max events.first events.end
         event.assignment event.frees_place event.of_worker node_slot.progress_ms keys.dropped
@@ -101,6 +107,7 @@ RULES = {
     "external_names.by_name": tree("name_refresh"),
     "external_names.by_refresh": TREE_INDEX,
     "external_names.failing": TREE_INDEX,
+    "inbox.messages": pointers("message"),
     "state.groups": TREE_INDEX,
     "key_record.name": "VISIT(text, $); VISIT(text, key_text(it));",
     "key_table.blobs": HASH_INDEX,
