@@ -163,8 +163,8 @@ static struct worker_use query_use(const char *name, void *data)
     struct worker_use use = {.channel_ms = channel_used_ms(agent->channels, name)};
     use.is_in_use =
         channel_is_in_use(agent->channels, name) || states_has_changes(agent->states, name) ||
-        states_is_sending(agent->states, name) || exposure_use(agent->exposure, name).is_in_use ||
-        exec_sessions_use(agent->execs, name);
+        states_has_due_message(agent->states, name) ||
+        exposure_use(agent->exposure, name).is_in_use || exec_sessions_use(agent->execs, name);
     idle_add_use(agent->idle, name, &use);
     return use;
 }

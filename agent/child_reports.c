@@ -62,6 +62,7 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
                          launch_has_dynamic_user(agent->launch, assignment->spec), texts);
     add_exceeded_limit(agent, &reported, texts);
     reports_put(agent->reports, &reported);
+    states_review(agent->states, status->name);
 }
 
 /* Like put_report, but a child whose end cannot be reported yet is shown as `stopping`. Returns
@@ -75,7 +76,7 @@ static bool put_recorded_report(struct agent *agent, const Brood__ChildStatus *s
     else if (!may_report(agent, status))
         obstacle = "exited, but the node cannot record the exit: check the node's disk";
     else if (status->ended && states_hold_end(agent->states, status))
-        obstacle = "exited; delivering the messages that it has sent";
+        obstacle = "exited; storing the messages that it has sent";
     if (obstacle != NULL) {
         reported.state = BROOD__CHILD_STATE__STOPPING;
         reported.reason = (char *)obstacle;

@@ -90,15 +90,16 @@ agent_libagent_a_SOURCES = \
 	agent/logs/decide/secret_mask.c agent/logs/decide/secret_mask.h \
 	agent/messages/channel.c agent/messages/channel.h \
 	agent/messages/child_call.c agent/messages/child_call.h \
+	agent/messages/deliveries.c agent/messages/deliveries.h \
 	agent/messages/handoff.c agent/messages/handoff.h \
 	agent/messages/outbound.c agent/messages/outbound.h \
-	agent/messages/outbox_sender.c agent/messages/outbox_sender.h \
 	agent/messages/server_link.c agent/messages/server_link.h \
 	agent/messages/states.c agent/messages/states.h \
+	agent/messages/decide/awaited_calls.c agent/messages/decide/awaited_calls.h \
 	agent/messages/decide/channel_line.c agent/messages/decide/channel_line.h \
 	agent/messages/decide/line_changes.c agent/messages/decide/line_changes.h \
+	agent/messages/decide/mail.c agent/messages/decide/mail.h \
 	agent/messages/decide/open_calls.c agent/messages/decide/open_calls.h \
-	agent/messages/decide/outbox.c agent/messages/decide/outbox.h \
 	agent/messages/decide/state_writer.c agent/messages/decide/state_writer.h \
 	agent/processes/port_listener.c agent/processes/port_listener.h \
 	agent/processes/port_owner.c agent/processes/port_owner.h \

@@ -613,6 +613,10 @@ static bool is_finishing_work(const struct connection *connection)
 
 static bool passes_gate(struct connection *connection, const struct channel_request *request)
 {
+    const struct channels *channels = connection->channels;
+    if (channels->holding &&
+        (request->sender != SENDER_CHILD || !channels_have_own_calls(channels)))
+        return false;
     enum channel_gate gate = gate_of(connection);
     if (gate == GATE_OPEN) connection->cut_off = 0;
     if (gate != GATE_FINISHING) return gate == GATE_OPEN;
@@ -628,12 +632,13 @@ static struct connection *find(struct channels *channels, const struct channel_r
         return NULL;
     if (request->control) return connection;
     *refusal = CHANNEL_TOO_LARGE;
-    if (request->sender != SENDER_AGENT && request->value.size > LIMIT_MESSAGE_BYTES) return NULL;
+    if (!request->is_stored && request->value.size > LIMIT_MESSAGE_BYTES) return NULL;
     *refusal = CHANNEL_CLOSED;
     if (!passes_gate(connection, request)) {
         connection->active_ms = clock_boot_ms() + CHANNEL_RETRY_WITHIN_MS;
         return NULL;
     }
+    if (request->is_stored) return connection;
     *refusal = CHANNEL_BUSY;
     if (connection->calls.length >= CHANNEL_CALLS_MAX ||
         connection->waiting_bytes + request->value.size > CHANNEL_QUEUE_BYTES ||
@@ -759,6 +764,14 @@ bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch
     return connection_of(channels, name, epoch, incarnation) != NULL;
 }
 
+bool channel_is_congested(struct channels *channels, const char *name)
+{
+    const struct connection *connection = g_hash_table_lookup(channels->connections, name);
+    if (connection == NULL) return false;
+    return connection->waiting_bytes > CHANNEL_QUEUE_BYTES / 2 ||
+           (connection->blocked && channels->waiting_bytes > CHANNEL_QUEUES_BYTES);
+}
+
 void channels_attach(struct channels *channels, const char *name, uint64_t epoch,
                      uint32_t incarnation, int fd, bool adopted)
 {
@@ -866,12 +879,11 @@ void channels_set_relay(struct channels *channels, channel_relay relay, void *da
     channels->relay_data = data;
 }
 
-bool channel_expect_result(struct channels *channels, const struct channel_origin *origin)
+void channel_expect_result(struct channels *channels, const struct channel_origin *origin)
 {
     struct connection *connection =
         connection_of(channels, origin->name, origin->epoch, origin->incarnation);
     if (connection != NULL) connection->own_calls++;
-    return connection != NULL;
 }
 
 void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,

@@ -88,6 +88,7 @@ struct channel_request {
     bool control;       /* brood's own line: it passes a closed gate and all limits */
     bool is_handoff;    /* a request whose response has a state to store */
     bool is_idempotent; /* a call with an Idempotency-Key: once queued, it is never dropped */
+    bool is_stored;     /* from an inbox, whose limits apply instead of those for sizes and calls */
     bool needs_reply;   /* channel_send: the line gets an id, and its reply is discarded */
     channel_done done;  /* exactly once, after the function has returned, unless cancelled. NULL
                          * (for channel_send only): nobody wants to know */
@@ -120,6 +121,8 @@ void channel_expire_calls(struct channels *channels, const char *name);
 /* Whether that process has an open channel. */
 bool channel_is_open(struct channels *channels, const char *name, uint64_t epoch,
                      uint32_t incarnation);
+/* Whether so much is queued for the child that what can wait elsewhere should. */
+bool channel_is_congested(struct channels *channels, const char *name);
 
 /* A server repeats a message that the gate has refused within this time. */
 #define CHANNEL_RETRY_WITHIN_MS 500
@@ -133,7 +136,8 @@ uint64_t channel_used_ms(struct channels *channels, const char *name);
 bool channels_are_busy(const struct channels *channels);
 /* Whether any call from a child is in progress. */
 bool channels_have_own_calls(const struct channels *channels);
-/* From now on, reads only from children that owe a response. The others' new calls stay in their
+/* From now on, starts no handlers but those that other children await, and reads only from
+ * children that owe a response. The others' new calls stay in their
  * sockets, for the next agent. */
 void channels_hold(struct channels *channels);
 /* Suspends or resumes reading from the child. What an ended process has left is read in any case.
@@ -163,9 +167,8 @@ struct channel_origin {
 typedef void (*channel_relay)(const struct channel_origin *origin, const struct channel_line *line,
                               bool busy, void *data);
 void channels_set_relay(struct channels *channels, channel_relay relay, void *data);
-/* Announces a channel_return for a message from the child's outbox. Returns false if the process
- * that has sent it has ended. */
-bool channel_expect_result(struct channels *channels, const struct channel_origin *origin);
+/* Announces a channel_return for a call that the child has stored, unless its process has ended. */
+void channel_expect_result(struct channels *channels, const struct channel_origin *origin);
 /* Queues the call's result, unless its process has ended. `key` is "body" or "error"; with NULL,
  * the call just stops counting as in progress. */
 void channel_return(struct channels *channels, const struct channel_origin *origin, const char *key,

@@ -92,7 +92,6 @@ void child_call_attempt(struct child_call *call, const struct child_caller *call
     g_autoptr(GString) path = g_string_new(NULL);
     g_string_printf(path, "/v1/agents/%s/call?%s&timeout_ms=%" PRIu64, caller->node, call->query,
                     call->timeout_ms);
-    if (call->since_s != 0) g_string_append_printf(path, "&since_s=%u", call->since_s);
     g_autofree char *cluster =
         g_strconcat(CLIENT_CLUSTER_HEADER ": ", session_cluster_id(caller->session), NULL);
     g_autofree char *key = NULL;

@@ -30,7 +30,6 @@ struct child_call {
     /* The owner may set these before each attempt. */
     char *idempotency_key; /* owned, and valid in a header; or NULL */
     uint64_t timeout_ms;
-    uint32_t since_s; /* as in struct arrival */
 
     char *query, *body;
     unsigned attempts;

@@ -1,6 +1,5 @@
 #include "agent/messages/outbound.h"
 #include "agent/messages/child_call.h"
-#include "agent/messages/outbox_sender.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
@@ -13,7 +12,6 @@ struct outbound {
     uv_loop_t *loop;
     struct channels *channels;
     struct states *states;
-    struct outbox_sender *sender;
     GHashTable *relays; /* set of struct relay */
 };
 
@@ -23,6 +21,7 @@ struct relay {
     struct child_call call;
     struct commit_wait commit;
     uint64_t end_ms;
+    bool is_listed; /* see states_begin_read */
     struct deadline retry;
 };
 
@@ -38,6 +37,7 @@ static void finish(struct relay *relay, const char *key, const char *value)
 {
     channel_return(relay->outbound->channels, &relay->origin, key,
                    (struct json_text){value, strlen(value)});
+    if (relay->is_listed) states_end_read(relay->outbound->states, &relay->origin);
     g_hash_table_remove(relay->outbound->relays, relay);
 }
 
@@ -88,15 +88,11 @@ static bool read_idempotency_key(struct relay *relay, struct json_text line, str
 
 static bool read_call(struct relay *relay, const struct channel_line *line, struct fault *fault)
 {
-    struct json_text text;
-    guint64 timeout_ms = LIMIT_CALL_DEFAULT_MS;
-    if (json_text_member(line->whole, "timeout_ms", &text)) {
-        g_autofree char *digits = g_strndup(text.text, text.size);
-        if (!g_ascii_string_to_unsigned(digits, 10, 1, LIMIT_CALL_MS, &timeout_ms, NULL))
-            return fault_set(fault, FAULT_INVALID, "",
-                             "'timeout_ms' must be an integer from 1 to %d", LIMIT_CALL_MS);
-    }
-    relay->end_ms = clock_boot_ms() + timeout_ms;
+    if (line->has_timeout && line->timeout_ms == 0)
+        return fault_set(fault, FAULT_INVALID, "", "'timeout_ms' must be an integer from 1 to %d",
+                         LIMIT_CALL_MS);
+    relay->end_ms =
+        clock_boot_ms() + (line->has_timeout ? line->timeout_ms : LIMIT_CALL_DEFAULT_MS);
     return child_call_read(&relay->call, &relay->origin, line->whole, fault) &&
            read_idempotency_key(relay, line->whole, fault);
 }
@@ -110,8 +106,9 @@ static void on_committed(enum write_outcome outcome, void *data)
 }
 
 /* Like a reply, a call must not reveal a state that is not committed. */
-static void await_commit(struct relay *relay)
+static void await_commit(struct relay *relay, const struct channel_line *line)
 {
+    relay->is_listed = states_begin_read(relay->outbound->states, &relay->origin, line);
     relay->commit = (struct commit_wait){.done = on_committed, .data = relay, .times_out = true};
     enum write_outcome outcome =
         states_await_commit(relay->outbound->states, relay->origin.name, &relay->commit);
@@ -133,7 +130,7 @@ static void on_call(const struct channel_origin *origin, const struct channel_li
     else if (busy)
         fault_set(&fault, FAULT_THROTTLED, "",
                   "the caller has too many calls in progress or unread lines");
-    else if (read_call(relay, line, &fault)) await_commit(relay);
+    else if (read_call(relay, line, &fault)) await_commit(relay, line);
     if (fault.code != FAULT_NONE) fail(relay, fault.code, fault.detail, DELIVERED_NO);
 }
 
@@ -147,7 +144,6 @@ struct outbound *outbound_open(uv_loop_t *loop, const char *node, struct tls_wat
     struct outbound *outbound = g_new(struct outbound, 1);
     *outbound = (struct outbound){
         .caller = {node, session, client}, .loop = loop, .channels = channels, .states = states};
-    outbound->sender = outbox_sender_open(loop, &outbound->caller, channels, states);
     outbound->relays = g_hash_table_new_full(NULL, NULL, relay_free, NULL);
     channels_set_relay(channels, on_call, outbound);
     return outbound;
@@ -157,7 +153,6 @@ void outbound_close(struct outbound *outbound)
 {
     if (outbound == NULL) return;
     client_close(outbound->caller.client, g_free, outbound);
-    outbox_sender_close(outbound->sender);
     g_autoptr(GList) relays = g_hash_table_get_keys(outbound->relays);
     EACH_LINKED (struct relay, relay, relays)
         fail(relay, FAULT_UNKNOWN_OUTCOME, "the caller's agent stopped before the reply arrived",

@@ -1,5 +1,5 @@
-/* outbound.h — relays the calls that children write to their channels. It also has their outboxes
- * delivered (outbox_sender.h). Loop thread only. */
+/* outbound.h — relays the calls that children write to their channels, and that are not stored.
+ * Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_OUTBOUND_H
 #define BROOD_AGENT_MESSAGES_OUTBOUND_H
 

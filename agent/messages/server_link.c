@@ -55,7 +55,6 @@ static const enum frame_kind write_results[] = {
     [WRITE_TOO_LARGE] = FRAME_STATE_TOO_LARGE,
     [WRITE_INVALID] = FRAME_STATE_INVALID,
     [WRITE_LIMIT] = FRAME_STATE_LIMIT,
-    [WRITE_OUTBOX_FULL] = FRAME_STATE_OUTBOX_FULL,
     [WRITE_NO_SPACE] = FRAME_STATE_NO_SPACE,
     [WRITE_DISCARDED] = FRAME_STATE_DISCARDED,
 };
@@ -169,10 +168,9 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
         [ADMISSION_UNAVAILABLE] = FRAME_STATE_UNAVAILABLE,
         [ADMISSION_IN_PROGRESS] = FRAME_IN_PROGRESS,
         [ADMISSION_KEY_REUSED] = FRAME_KEY_REUSED,
-        [ADMISSION_FORGOTTEN] = FRAME_FORGOTTEN,
         [ADMISSION_BUSY] = FRAME_BUSY,
         [ADMISSION_TOO_MANY_KEYS] = FRAME_TOO_MANY_KEYS,
-        [ADMISSION_OUTBOX_BUSY] = FRAME_OUTBOX_BUSY,
+        [ADMISSION_HELD] = FRAME_OUTBOX_BUSY,
     };
     const struct server_links *links = link->links;
     struct message *message = g_new(struct message, 1);
@@ -186,15 +184,13 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
     /* A surge replica can store no receipts. */
     bool is_idempotent =
         frame->kind != FRAME_SEND && frame->receipt_id[0] != '\0' && !is_surge_name(frame->name);
-    struct arrival arrival = {.receipt_id = is_idempotent ? frame->receipt_id : NULL,
-                              .since_s = frame->since_s,
-                              .is_from_client = frame->kind != FRAME_CHILD_CALL};
+    const char *receipt_id = is_idempotent ? frame->receipt_id : NULL;
     if (is_idempotent) memcpy(message->receipt_id, frame->receipt_id, sizeof message->receipt_id);
     struct call_receipt receipt = {.kind = RECEIPT_NONE};
     enum admission admission = ADMISSION_NOT_READY;
     if (accepts && !call_link_is_congested(link->link))
-        admission = states_admit(links->states, frame->name, frame->epoch, arrival, &receipt);
-    if (admission == ADMISSION_DELIVER) send_to_child(message, frame, arrival.receipt_id);
+        admission = states_admit(links->states, frame->name, frame->epoch, receipt_id, &receipt);
+    if (admission == ADMISSION_DELIVER) send_to_child(message, frame, receipt_id);
     else if (admission == ADMISSION_REPLAY) replay(message, receipt);
     else respond(message, results[admission], no_reply);
 }

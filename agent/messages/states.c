@@ -1,4 +1,5 @@
 #include "agent/messages/states.h"
+#include "agent/messages/deliveries.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
@@ -12,10 +13,9 @@
 #define ALARM_PAUSE_MIN_MS 1000 /* after an error; it doubles, up to the next one */
 #define ALARM_PAUSE_MAX_MS LIMIT_CALL_MS
 #define REFUSED_RETRY_MS 1000
-#define END_HOLD_MS 10000
-#define COMPLETION_HOLD_MS 60000 /* enough for the recipient to restart on another node */
-#define SENDING_AWAKE_MS 30000   /* afterwards, the servers wake the worker at growing intervals */
-#define WAITS_MAX 4096           /* of one child, beyond which its writes are not acknowledged */
+#define FULL_INBOX_PAUSE_MIN_MS 20 /* it doubles, up to the next one */
+#define FULL_INBOX_PAUSE_MAX_MS 2000
+#define WAITS_MAX 4096 /* of one child, beyond which its writes are not acknowledged */
 
 struct states {
     uv_loop_t *loop;
@@ -31,8 +31,6 @@ struct states {
     bool has_dropped;    /* changes, since states_on_leave */
     GQueue finished;     /* struct commit_wait, to be called back by `timer` */
     struct deadline timer;
-    states_sender send;
-    void *send_data;
 };
 
 /* One epoch of a child. */
@@ -45,11 +43,11 @@ struct entry {
     bool is_in_flight;
     bool has_handled_alarm;
     uint64_t alarm_pause_ms, alarm_retry_ms; /* after errors in the replies to its alarm */
-    GHashTable *sending; /* id → enum send_permit, of the sender's messages; or NULL */
-    enum { END_UNKNOWN, END_HELD, END_RELEASED } end; /* see states_hold_end */
-    uint64_t end_hold_ms;                             /* until then */
-    uint64_t sending_awake_ms;                        /* until then, they keep a worker awake */
-    uint64_t created_ms;                              /* by the cluster's time of day */
+    struct deliveries deliveries;
+    uint64_t deliveries_ms;    /* when to follow them next */
+    uint64_t full_pause_ms;    /* after a request that has found an inbox full */
+    uint64_t era_id;           /* in which the writer was last synchronized */
+    bool is_end_held;          /* see states_hold_end */
     uint32_t lost_incarnation; /* the last process whose changes were not all stored */
     uint64_t retry_ms;         /* when a refused request is repeated; UINT64_MAX: none waits */
     GQueue waits;              /* struct commit_wait, by position */
@@ -67,6 +65,7 @@ struct entry {
     bool state_is_queued, restart_is_requested;
     enum write_outcome line_outcome;
     struct channel_call *delivery, *alarm; /* in progress, or NULL */
+    uint64_t alarm_id;
 };
 
 /* It cannot be cancelled, so it may outlive its entry. */
@@ -80,6 +79,23 @@ static void update_and_report(struct entry *entry);
 static bool has_pending_changes(const struct entry *entry)
 {
     return state_writer_committed(entry->writer) < state_writer_position(entry->writer);
+}
+
+static struct line_context context_of(const struct entry *entry)
+{
+    return (struct line_context){clock_boot_ms(), session_date_ms(entry->states->session),
+                                 entry->epoch, entry->incarnation};
+}
+
+static bool has_request(const struct entry *entry)
+{
+    return state_writer_has_request(entry->writer, clock_boot_ms());
+}
+
+static bool is_told_to_stop(const struct entry *entry)
+{
+    const Brood__Assignment *assignment = manager_assignment(entry->states->manager, entry->name);
+    return assignment == NULL || assignment->want == BROOD__ASSIGNMENT__WANT__DOWN;
 }
 
 /* ------------------------------------------------------------------ waits */
@@ -177,11 +193,11 @@ static uint64_t files_save_due_ms(const struct entry *entry)
  * and that could go on forever. So it stays in the socket until they are on their way. */
 static void follow_reading(struct entry *entry)
 {
-    if (!entry->is_durable) return;
     bool is_saving = entry->files_save != NULL && has_pending_changes(entry);
     bool is_about_to_send = entry->unsent.data != NULL && entry->states->has_leader;
+    bool awaits_files = entry->changes_save != 0 && (is_saving || is_about_to_send);
     channel_suspend_reading(entry->states->channels, entry->name,
-                            entry->changes_save != 0 && (is_saving || is_about_to_send));
+                            awaits_files || state_writer_is_backed_up(entry->writer));
 }
 
 /* The waits that do not time out, and the changes, are served by a later save. */
@@ -251,7 +267,6 @@ static void deliver_state(struct entry *entry)
                                       .type = "end_handoff",
                                       .key = "state",
                                       .value = {members->str, members->len},
-                                      .timeout_ms = UINT32_MAX, /* while the process lives */
                                       .control = true,
                                       .done = on_delivered,
                                       .data = entry};
@@ -260,12 +275,22 @@ static void deliver_state(struct entry *entry)
     entry->delivery = channel_send(entry->states->channels, &message, &refusal);
 }
 
+/* After CHANNEL_TIMEOUT, a stop no longer waits for the handler, but it is still running. */
+static void on_handler_ended(uint64_t id, enum channel_outcome outcome, void *data)
+{
+    struct entry *entry = data;
+    struct line_context context = context_of(entry);
+    bool is_crash = outcome != CHANNEL_CLOSED && !is_told_to_stop(entry);
+    if (outcome != CHANNEL_TIMEOUT)
+        state_writer_abandon_call(entry->writer, id, is_crash, &context);
+    update_and_report(entry);
+}
+
+/* An alarm that ends its process pauses too, so that the next process can serve others. */
 static void on_alarm_done(enum channel_outcome outcome, const struct channel_line *line, void *data)
 {
     struct entry *entry = data;
-    if (outcome == CHANNEL_TIMEOUT)
-        g_warning("the child has not replied to its alarm, which is repeated name=%s", entry->name);
-    if (outcome == CHANNEL_DONE && line->error.size > 0) {
+    if (outcome == CHANNEL_ENDED || (outcome == CHANNEL_DONE && line->error.size > 0)) {
         entry->alarm_pause_ms =
             CLAMP(2 * entry->alarm_pause_ms, ALARM_PAUSE_MIN_MS, ALARM_PAUSE_MAX_MS);
         entry->alarm_retry_ms = clock_boot_ms() + entry->alarm_pause_ms;
@@ -274,7 +299,7 @@ static void on_alarm_done(enum channel_outcome outcome, const struct channel_lin
         entry->alarm_pause_ms = 0;
     }
     entry->alarm = NULL;
-    update(entry);
+    on_handler_ended(entry->alarm_id, outcome, entry);
 }
 
 /* Fires the alarm if it is due. Returns when to look again. */
@@ -292,14 +317,14 @@ static uint64_t follow_alarm(struct entry *entry)
                                       .type = "alarm",
                                       .key = "at",
                                       .value = {at, strlen(at)},
-                                      .timeout_ms = LIMIT_CALL_MS,
                                       .sender = SENDER_AGENT,
                                       .done = on_alarm_done,
                                       .data = entry};
     enum channel_outcome refusal;
     entry->alarm = channel_call(states->channels, &message, &refusal);
     if (entry->alarm == NULL) return clock_boot_ms() + ALARM_RETRY_MS;
-    state_writer_begin_alarm(entry->writer, channel_call_id(entry->alarm));
+    entry->alarm_id = channel_call_id(entry->alarm);
+    state_writer_begin_alarm(entry->writer, entry->alarm_id);
     return UINT64_MAX;
 }
 
@@ -327,25 +352,6 @@ static void begin_write(struct entry *entry, const struct channel_origin *origin
     write->origin.id = id;
     enum write_outcome outcome = states_await_commit(entry->states, entry->name, &write->wait);
     if (outcome != WRITE_PENDING) finish_write(outcome, write);
-}
-
-/* Gives the sender the messages that have become deliverable. */
-static void follow_outbox(struct entry *entry)
-{
-    const struct states *states = entry->states;
-    if (states->send == NULL) return;
-    g_autoptr(GArray) messages = state_writer_review_outbox(entry->writer);
-    if (messages == NULL || (messages->len == 0 && entry->sending == NULL)) return;
-    g_autoptr(GHashTable) before = entry->sending;
-    entry->sending = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
-    EACH_ELEMENT (const struct outbox_message, message, messages) {
-        enum send_permit permit = message->since_s != 0 ? SEND_PERMITTED : SEND_PARKED;
-        g_hash_table_insert(entry->sending, g_strdup(message->id), GINT_TO_POINTER(permit));
-        if (before != NULL && g_hash_table_contains(before, message->id)) continue;
-        entry->sending_awake_ms = clock_boot_ms() + SENDING_AWAKE_MS;
-        bool is_new = message->epoch == entry->epoch && message->date_ms > entry->created_ms;
-        states->send(entry->name, entry->epoch, message, is_new, states->send_data);
-    }
 }
 
 /* ------------------------------------------------------------------ entries */
@@ -378,27 +384,24 @@ static const char *find_restart(const struct entry *entry, bool *is_failure)
     return state_writer_restart_reason(entry->writer, is_failure);
 }
 
-static uint64_t end_release_ms(const struct entry *entry)
+static bool must_hold_end(const struct entry *entry)
 {
-    if (entry->end != END_HELD) return UINT64_MAX;
-    return state_writer_has_messages(entry->writer) ? entry->end_hold_ms : 0;
+    return mail_has_pending(state_writer_mail(entry->writer), INBOX_OPERATION(SEND)) &&
+           !is_told_to_stop(entry);
 }
 
-static void release_end(struct entry *entry)
+/* When the awaited calls need a request of their own, unless that time has come. */
+static uint64_t awaited_report_ms(const struct entry *entry)
 {
-    const struct states_hooks *hooks = &entry->states->hooks;
-    entry->end = END_RELEASED;
-    if (state_writer_has_messages(entry->writer))
-        state_writer_report_send_error(
-            entry->writer,
-            "it has ended with messages in its outbox, which wait until it runs again");
-    hooks->report_child(entry->name, hooks->data);
+    uint64_t report_ms = state_writer_awaited(entry->writer)->report_ms;
+    return report_ms > clock_boot_ms() ? report_ms : UINT64_MAX;
 }
 
-/* Carries out what follows from any change of the writer. */
-static void update(struct entry *entry)
+/* Carries out what follows from a change of the writer, except for its messages. */
+static void follow_writer(struct entry *entry)
 {
-    uint64_t timeout_ms = follow_timeout(entry);
+    uint64_t due_ms = follow_timeout(entry);
+    uint64_t alarm_ms = follow_alarm(entry), report_ms = awaited_report_ms(entry);
     enum channel_mark mark = state_writer_mark(entry->writer);
     channel_set_mark(entry->states->channels, entry->name, entry->epoch, mark);
     if (mark == MARK_NEW && entry->incarnation != 0 && !entry->state_is_queued &&
@@ -406,24 +409,37 @@ static void update(struct entry *entry)
         deliver_state(entry);
     /* A stored state or receipt would reveal the writes to the files, just like a reply. */
     bool may_send = entry->retry_ms == UINT64_MAX && entry->changes_save <= entry->save_succeeded;
-    set_unsent(entry, state_writer_has_request(entry->writer) && may_send);
+    set_unsent(entry, has_request(entry) && may_send);
     follow_reading(entry);
-    follow_outbox(entry);
     if (state_writer_outcome(entry->writer) == WRITE_DISCARDED)
         entry->lost_incarnation = entry->incarnation;
-    uint64_t due_ms = MIN(MIN(timeout_ms, files_save_due_ms(entry)), end_release_ms(entry));
-    uint64_t alarm_ms = follow_alarm(entry);
+    due_ms = MIN(MIN(due_ms, alarm_ms), MIN(report_ms, files_save_due_ms(entry)));
+    due_ms = MIN(due_ms, MIN(entry->retry_ms, entry->deliveries_ms));
     bool is_failure;
-    bool must_restart = find_restart(entry, &is_failure) != NULL;
-    deadline_set(&entry->timer, must_restart ? 0 : MIN(entry->retry_ms, MIN(due_ms, alarm_ms)));
+    bool is_due =
+        find_restart(entry, &is_failure) != NULL || (entry->is_end_held && !must_hold_end(entry));
+    deadline_set(&entry->timer, is_due ? 0 : due_ms);
 }
 
-/* The same outside a report, at whose end the session would look for requests by itself. */
-static void update_and_report(struct entry *entry)
+/* Carries out what follows from any change of the writer. Messages are delivered by the timer, so
+ * that the lines of one read share a pass over the inbox. */
+static void update(struct entry *entry)
+{
+    if (mail_count_messages(state_writer_mail(entry->writer)) > 0) entry->deliveries_ms = 0;
+    follow_writer(entry);
+}
+
+/* Outside a report, at whose end the session would look for requests by itself. */
+static void follow_and_report(struct entry *entry, void (*follow)(struct entry *entry))
 {
     bool was_unsent = entry->unsent.data != NULL;
-    update(entry);
+    follow(entry);
     if (!was_unsent && entry->unsent.data != NULL) session_report(entry->states->session, 0);
+}
+
+static void update_and_report(struct entry *entry)
+{
+    follow_and_report(entry, update);
 }
 
 static void on_timer(void *data)
@@ -435,8 +451,14 @@ static void on_timer(void *data)
     if (reason != NULL) entry->restart_is_requested = true;
     if (clock_boot_ms() >= entry->retry_ms) entry->retry_ms = UINT64_MAX;
     if (clock_boot_ms() >= files_save_due_ms(entry)) begin_files_save(entry);
-    if (clock_boot_ms() >= end_release_ms(entry)) release_end(entry);
-    update_and_report(entry);
+    if (clock_boot_ms() >= entry->deliveries_ms) {
+        struct line_context context = context_of(entry);
+        entry->deliveries_ms = deliveries_follow(&entry->deliveries, &context);
+    }
+    bool releases_end = entry->is_end_held && !must_hold_end(entry);
+    if (releases_end) entry->is_end_held = false;
+    follow_and_report(entry, follow_writer);
+    if (releases_end) entry->states->hooks.report_child(entry->name, entry->states->hooks.data);
     if (reason == NULL) return;
     Brood__ChildStatus__Failure class = is_failure ? BROOD__CHILD_STATUS__FAILURE__CRASH
                                                    : BROOD__CHILD_STATUS__FAILURE__INTERRUPTED;
@@ -452,6 +474,7 @@ static void cancel_calls(struct entry *entry)
 {
     g_clear_pointer(&entry->delivery, channel_cancel);
     g_clear_pointer(&entry->alarm, channel_cancel);
+    deliveries_cancel(&entry->deliveries);
 }
 
 static void entry_free(void *data)
@@ -463,7 +486,6 @@ static void entry_free(void *data)
     set_unsent(entry, false);
     if (entry->files_save != NULL) entry->files_save->entry = NULL;
     state_writer_free(entry->writer);
-    if (entry->sending != NULL) g_hash_table_unref(entry->sending);
     deadline_close_and_free(&entry->timer);
 }
 
@@ -482,23 +504,39 @@ static struct entry *find_or_add_entry(struct states *states, const char *name, 
     *entry = (struct entry){.states = states,
                             .epoch = epoch,
                             .writer = state_writer_new(key_name_key(name) != NULL),
-                            .created_ms = session_date_ms(states->session),
+                            .era_id = session_era_id(states->session),
+                            .deliveries_ms = UINT64_MAX,
                             .retry_ms = UINT64_MAX,
                             /* The process of an earlier epoch may still reply. */
                             .line_outcome = WRITE_DISCARDED};
     g_strlcpy(entry->name, name, sizeof entry->name);
+    entry->deliveries = (struct deliveries){.channels = states->channels,
+                                            .name = entry->name,
+                                            .writer = entry->writer,
+                                            .ended = on_handler_ended,
+                                            .data = entry};
     deadline_open(&entry->timer, states->loop, on_timer, entry);
     g_hash_table_replace(states->entries, entry->name, entry);
     return entry;
 }
 
+static void resynchronize(struct entry *entry)
+{
+    uint64_t era_id = session_era_id(entry->states->session);
+    state_writer_resynchronize(entry->writer, era_id != entry->era_id);
+    entry->era_id = era_id;
+}
+
 void states_load(struct states *states, const Brood__Assignments *assignments)
 {
     EACH_REPEATED (const Brood__StateResponse, loaded, assignments, states) {
-        if (loaded->name == NULL || loaded->stored == NULL) continue;
-        struct entry *entry = find_or_add_entry(states, loaded->name, loaded->epoch);
+        if (loaded->name == NULL) continue;
+        /* An entry that is made later loads the whole inbox. */
+        struct entry *entry = loaded->stored != NULL
+                                  ? find_or_add_entry(states, loaded->name, loaded->epoch)
+                                  : find_entry(states, loaded->name, loaded->epoch);
         if (entry == NULL) continue;
-        state_writer_load(entry->writer, loaded->stored);
+        state_writer_load(entry->writer, loaded);
         update_and_report(entry);
     }
     EACH_REPEATED (const Brood__Assignment, assignment, assignments, assignments) {
@@ -508,9 +546,17 @@ void states_load(struct states *states, const Brood__Assignments *assignments)
         if (!assignment->on_trial) state_writer_end_trial(entry->writer);
         /* After a recovery, the servers may adopt an epoch that they have refused before. */
         if (!assignment->adopted || entry->is_in_flight) continue;
-        state_writer_resynchronize(entry->writer);
+        resynchronize(entry);
         update_and_report(entry);
     }
+}
+
+void states_review(struct states *states, const char *name)
+{
+    struct entry *entry = g_hash_table_lookup(states->entries, name);
+    if (entry == NULL || entry->deliveries_ms == UINT64_MAX) return;
+    entry->deliveries_ms = 0;
+    deadline_set(&entry->timer, 0);
 }
 
 void states_forget(struct states *states, const char *name, uint64_t epoch)
@@ -600,13 +646,11 @@ bool states_are_committed(const struct states *states)
 /* ------------------------------------------------------------------ calls, and the channel */
 
 enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
-                            struct arrival arrival, struct call_receipt *receipt)
+                            const char *receipt_id, struct call_receipt *receipt)
 {
     struct entry *entry = find_entry(states, name, epoch);
     if (entry == NULL) return ADMISSION_NOT_READY;
-    arrival.now_ms = clock_boot_ms();
-    arrival.date_ms = session_date_ms(states->session);
-    return state_writer_admit(entry->writer, &arrival, receipt);
+    return state_writer_admit(entry->writer, receipt_id, session_date_ms(states->session), receipt);
 }
 
 void states_begin_call(struct states *states, const struct channel_request *message,
@@ -614,8 +658,7 @@ void states_begin_call(struct states *states, const struct channel_request *mess
 {
     struct entry *entry = find_entry(states, message->name, message->epoch);
     g_assert(entry != NULL);
-    state_writer_begin_call(entry->writer, channel_call_id(call), receipt_id,
-                            clock_boot_ms() + message->timeout_ms);
+    state_writer_begin_call(entry->writer, channel_call_id(call), receipt_id);
     channel_set_mark(states->channels, entry->name, entry->epoch, state_writer_mark(entry->writer));
 }
 
@@ -643,11 +686,14 @@ void states_await_output(struct states *states, const struct channel_origin *pro
     struct output_wait *output = g_new(struct output_wait, 1);
     *output = (struct output_wait){
         .wait = {.done = finish_output_wait, .data = output, .times_out = true}, done, data};
-    channel_read_now(states->channels, process->name);
     struct entry *entry = find_entry(states, process->name, process->epoch);
-    enum write_outcome outcome = WRITE_DISCARDED;
-    if (entry != NULL && entry->lost_incarnation < process->incarnation)
-        outcome = await_commit(entry, state_writer_outcome(entry->writer), &output->wait);
+    enum write_outcome outcome = WRITE_UNKNOWN; /* reading on would let its messages pile up */
+    if (entry == NULL || !state_writer_is_held(entry->writer)) {
+        channel_read_now(states->channels, process->name);
+        outcome = WRITE_DISCARDED;
+        if (entry != NULL && entry->lost_incarnation < process->incarnation)
+            outcome = await_commit(entry, state_writer_outcome(entry->writer), &output->wait);
+    }
     if (outcome != WRITE_PENDING) finish_output_wait(outcome, output);
     else update(entry); /* the changes may already have timed out */
 }
@@ -690,11 +736,14 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
     struct line_context context = {clock_boot_ms(), session_date_ms(states->session), origin->epoch,
                                    origin->incarnation};
     entry->line_outcome = state_writer_take_lines(entry->writer, lines, &context);
+    if (entry->line_outcome <= WRITE_PENDING &&
+        deliveries_expect_results(&entry->deliveries, lines, &context))
+        entry->deliveries_ms = 0; /* for their deadlines */
     if (state_writer_position(entry->writer) > position)
         entry->changes_save = require_files_save(entry);
     EACH_ELEMENT (const struct channel_line, line, lines)
         if (line->role == LINE_WRITE && line->id != 0) begin_write(entry, origin, line->id);
-    if (entry->line_outcome == WRITE_COMMITTED && !state_writer_has_request(entry->writer) &&
+    if (entry->line_outcome == WRITE_COMMITTED && !has_request(entry) &&
         state_writer_mark(entry->writer) == mark)
         return; /* nothing has changed */
     update_and_report(entry);
@@ -703,73 +752,41 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
         entry->line_outcome = WRITE_NO_QUORUM;
 }
 
-/* ------------------------------------------------------------------ the outbox */
+/* ------------------------------------------------------------------ messages */
 
-void states_set_sender(struct states *states, states_sender send, void *data)
+bool states_begin_read(struct states *states, const struct channel_origin *origin,
+                       const struct channel_line *line)
 {
-    states->send = send;
-    states->send_data = data;
+    struct entry *entry = find_entry(states, origin->name, origin->epoch);
+    if (entry == NULL || key_name_key(entry->name) == NULL) return false; /* it has no place */
+    if (!awaited_calls_add(state_writer_awaited(entry->writer), line, clock_boot_ms()))
+        return false;
+    follow_and_report(entry, follow_writer);
+    return true;
 }
 
-enum send_permit states_find_send_permit(const struct states *states, const char *name,
-                                         uint64_t epoch, const char *id)
+void states_end_read(struct states *states, const struct channel_origin *origin)
 {
-    const struct entry *entry = find_entry(states, name, epoch);
-    if (entry == NULL || entry->sending == NULL) return SEND_WITHDRAWN;
-    return (enum send_permit)GPOINTER_TO_INT(g_hash_table_lookup(entry->sending, id));
+    struct entry *entry = find_entry(states, origin->name, origin->epoch);
+    if (entry == NULL || entry->incarnation != origin->incarnation) return;
+    awaited_calls_remove(state_writer_awaited(entry->writer), origin->id, LINE_CALL);
+    follow_and_report(entry, follow_writer);
 }
 
-void states_set_send_since(struct states *states, const char *name, uint64_t epoch, const char *id,
-                           uint32_t since_s)
+bool states_has_due_message(const struct states *states, const char *name)
 {
-    if (states_find_send_permit(states, name, epoch, id) == SEND_WITHDRAWN) return;
-    struct entry *entry = find_entry(states, name, epoch);
-    state_writer_set_send_since(entry->writer, id, since_s);
-    update_and_report(entry);
+    const struct entry *entry = g_hash_table_lookup(states->entries, name);
+    return entry != NULL &&
+           channel_is_open(states->channels, name, entry->epoch, entry->incarnation) &&
+           mail_is_due(state_writer_mail(entry->writer), session_date_ms(states->session));
 }
 
 bool states_hold_end(struct states *states, const Brood__ChildStatus *status)
 {
     struct entry *entry = find_entry(states, status->name, status->epoch);
-    if (entry == NULL || key_name_key(status->name) != NULL) return false;
-    if (entry->end == END_UNKNOWN && state_writer_has_messages(entry->writer)) {
-        entry->end = END_HELD;
-        bool has_completed = status->state == BROOD__CHILD_STATE__COMPLETED;
-        entry->end_hold_ms = clock_boot_ms() + (has_completed ? COMPLETION_HOLD_MS : END_HOLD_MS);
-        deadline_set(&entry->timer, 0);
-    }
-    return entry->end == END_HELD;
-}
-
-void states_end_send(struct states *states, const char *name, uint64_t epoch, const char *id)
-{
-    if (states_find_send_permit(states, name, epoch, id) == SEND_WITHDRAWN) return;
-    struct entry *entry = find_entry(states, name, epoch);
-    g_hash_table_remove(entry->sending, id);
-    state_writer_end_send(entry->writer, id);
-    update_and_report(entry);
-}
-
-void states_report_send_error(struct states *states, const char *name, uint64_t epoch,
-                              const char *text)
-{
-    struct entry *entry = find_entry(states, name, epoch);
-    if (entry == NULL) return;
-    state_writer_report_send_error(entry->writer, text);
-    update_and_report(entry);
-}
-
-bool states_is_sending(const struct states *states, const char *name)
-{
-    const struct entry *entry = g_hash_table_lookup(states->entries, name);
-    if (entry == NULL || entry->sending == NULL) return false;
-    return g_hash_table_size(entry->sending) > 0 && clock_boot_ms() < entry->sending_awake_ms;
-}
-
-bool states_outbox_is_backed_up(const struct states *states, const char *name)
-{
-    const struct entry *entry = g_hash_table_lookup(states->entries, name);
-    return entry != NULL && state_writer_is_backed_up(entry->writer);
+    if (entry == NULL || status->state != BROOD__CHILD_STATE__COMPLETED) return false;
+    entry->is_end_held = must_hold_end(entry);
+    return entry->is_end_held;
 }
 
 /* ------------------------------------------------------------------ reports */
@@ -795,7 +812,9 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
         struct entry *entry = link->data;
         next = link->next;
         if (only_urgent && !must_precede_status(entry)) continue;
-        if (*bytes >= LIMIT_REPORT_BYTES || states->requests->len == LIMIT_REPORT_CHILDREN)
+        size_t mail_bytes = mail_request_bytes(state_writer_mail(entry->writer));
+        if ((*bytes > 0 && *bytes + mail_bytes >= LIMIT_REPORT_BYTES) ||
+            states->requests->len == LIMIT_REPORT_CHILDREN)
             return false;
         Brood__StateRequest *request = state_writer_begin_request(entry->writer);
         request->name = g_strdup(entry->name);
@@ -846,6 +865,18 @@ static void fail_report(bool may_be_applied, void *data)
     }
 }
 
+/* Each attempt is an entry in the log. */
+static void follow_hold(struct entry *entry)
+{
+    if (!state_writer_is_held(entry->writer)) {
+        entry->full_pause_ms = 0;
+        return;
+    }
+    entry->full_pause_ms =
+        CLAMP(2 * entry->full_pause_ms, FULL_INBOX_PAUSE_MIN_MS, FULL_INBOX_PAUSE_MAX_MS);
+    entry->retry_ms = clock_boot_ms() + entry->full_pause_ms;
+}
+
 static void end_report(const Brood__ReportResponse *response, void *data)
 {
     struct states *states = data;
@@ -859,10 +890,13 @@ static void end_report(const Brood__ReportResponse *response, void *data)
         struct entry *entry = end_flight(states, states->requests->pdata[i]);
         if (entry == NULL) continue;
         bool had_changes = has_pending_changes(entry);
-        enum write_outcome outcome = state_writer_end_request(entry->writer, response->states[i]);
+        struct line_context context = context_of(entry);
+        enum write_outcome outcome =
+            state_writer_end_request(entry->writer, response->states[i], &context);
+        follow_hold(entry);
         if (outcome > WRITE_PENDING && had_changes && !has_pending_changes(entry))
             states->has_dropped = true;
-        if (outcome > WRITE_PENDING && state_writer_has_request(entry->writer))
+        if (outcome > WRITE_PENDING && has_request(entry))
             entry->retry_ms = clock_boot_ms() + REFUSED_RETRY_MS;
         if (outcome != WRITE_PENDING)
             finish_waits(entry, state_writer_committed(entry->writer), outcome);
@@ -876,7 +910,7 @@ static gboolean resynchronize_or_drop(void *name, void *value, void *data)
     struct entry *entry = value;
     (void)data;
     if (!manager_has_child(entry->states->manager, name)) return TRUE;
-    state_writer_resynchronize(entry->writer);
+    resynchronize(entry);
     update(entry);
     return FALSE;
 }

@@ -1,8 +1,8 @@
 /* states.h — the stored states of this node's children. Gives each process its state, puts its
  * changes into the agent's reports, holds its replies until these are committed (the "output gate"
- * of Cloudflare's Durable Objects), and fires its alarm. agent/messages/decide/state_writer.h has
- * the rules. With durable responses, replies and changes also wait for a save of the child's files.
- * Loop thread only. */
+ * of Cloudflare's Durable Objects), fires its alarm, and delivers its messages.
+ * agent/messages/decide/state_writer.h has the rules. With durable responses, replies and changes
+ * also wait for a save of the child's files. Loop thread only. */
 #ifndef BROOD_AGENT_MESSAGES_STATES_H
 #define BROOD_AGENT_MESSAGES_STATES_H
 
@@ -33,6 +33,8 @@ void states_close(struct states *states);
 /* Takes the states that came with assignments, and notes the trials that have ended. Call it before
  * the assignments are carried out. */
 void states_load(struct states *states, const Brood__Assignments *assignments);
+/* The child's status has changed, so its process may take messages now. */
+void states_review(struct states *states, const char *name);
 /* Drops the child's state, unless it belongs to an epoch after `epoch`. */
 void states_forget(struct states *states, const char *name, uint64_t epoch);
 /* The epoch has ended, and all its files are saved. Call it before that is reported, so that the
@@ -62,9 +64,9 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
 
 /* ---- calls */
 
-/* See state_writer_admit. The times in `arrival` need not be set. */
+/* See state_writer_admit. */
 enum admission states_admit(struct states *states, const char *name, uint64_t epoch,
-                            struct arrival arrival, struct call_receipt *receipt);
+                            const char *receipt_id, struct call_receipt *receipt);
 /* Must follow at once if a call with a receipt id was admitted and queued. */
 void states_begin_call(struct states *states, const struct channel_request *request,
                        const struct channel_call *call, const char *receipt_id);
@@ -97,36 +99,17 @@ void commit_wait_cancel(struct commit_wait *wait);
 void states_await_output(struct states *states, const struct channel_origin *process,
                          saves_done *done, void *data);
 
-/* ---- the outbox */
+/* ---- messages */
 
-/* Begins to deliver a message, which it must copy. `is_new`: no agent has tried that before. It
- * must not call the following functions before it returns. */
-typedef void (*states_sender)(const char *name, uint64_t epoch,
-                              const struct outbox_message *message, bool is_new, void *data);
-/* `send` may be NULL. */
-void states_set_sender(struct states *states, states_sender send, void *data);
-enum send_permit {
-    SEND_WITHDRAWN, /* this node is no longer to deliver it */
-    SEND_PARKED,    /* see outbox.h */
-    SEND_PERMITTED,
-};
-/* For a message that was given to the sender. */
-enum send_permit states_find_send_permit(const struct states *states, const char *name,
-                                         uint64_t epoch, const char *id);
-/* Parks the message (0), or begins to commit the time of the attempt that follows its pause. */
-void states_set_send_since(struct states *states, const char *name, uint64_t epoch, const char *id,
-                           uint32_t since_s);
-/* Removes the message from the outbox. */
-void states_end_send(struct states *states, const char *name, uint64_t epoch, const char *id);
-/* See state_writer_report_send_error. */
-void states_report_send_error(struct states *states, const char *name, uint64_t epoch,
-                              const char *text);
-/* Whether the child has messages on their way that are recent enough to keep it awake. */
-bool states_is_sending(const struct states *states, const char *name);
-/* Whether the end in this status must not be reported yet. Nothing would wake a child that is not a
- * worker for its outbox, so that gets some time to empty. The hook `report_child` follows. */
+/* The process has made a call that is not stored. If that returns true, states_end_read must follow
+ * its result. */
+bool states_begin_read(struct states *states, const struct channel_origin *origin,
+                       const struct channel_line *line);
+void states_end_read(struct states *states, const struct channel_origin *origin);
+/* Whether a message is about to be given to the child's process. */
+bool states_has_due_message(const struct states *states, const char *name);
+/* Whether the end in this status must not be reported yet: a child has not completed until the
+ * messages that it has sent are stored. The hook `report_child` follows. */
 bool states_hold_end(struct states *states, const Brood__ChildStatus *status);
-/* See state_writer_is_backed_up. */
-bool states_outbox_is_backed_up(const struct states *states, const char *name);
 
 #endif

@@ -56,13 +56,11 @@ static void on_lines(const struct channel_origin *origin, const GArray *lines, v
 {
     (void)origin;
     state_writer_take_lines(writer, lines, &(struct line_context){.date_ms = 1000});
-    if (!state_writer_has_request(writer)) return;
+    if (!state_writer_has_request(writer, 0)) return;
     message_autofree Brood__StateRequest *request = state_writer_begin_request(writer);
     g_assert(stored_state_check(request->change, NULL));
-    const char *outbox = request->change->outbox != NULL ? request->change->outbox : "";
-    g_autoptr(GArray) messages = outbox_find_deliverable(outbox, outbox);
-    EACH_ELEMENT (const struct outbox_message, message, messages)
-        g_assert(json_check(message->line.text, message->line.size, NULL));
+    EACH_REPEATED (const Brood__InboxOperation, operation, request, operations)
+        g_assert(inbox_operation_check(operation, NULL));
     state_writer_fail_request(writer, true);
 }
 
@@ -121,7 +119,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     g_assert(socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, pair) == 0);
     g_assert(fcntl(pair[0], F_SETFL, O_NONBLOCK) == 0);
     struct state_writer *writer = state_writer_new(true);
-    state_writer_load(writer, &(Brood__StoredState)BROOD__STORED_STATE__INIT);
+    Brood__StateResponse loaded = BROOD__STATE_RESPONSE__INIT;
+    loaded.stored = &(Brood__StoredState)BROOD__STORED_STATE__INIT;
+    state_writer_load(writer, &loaded);
     channels_set_observer(channels, &(struct channel_observer){.data = writer, .lines = on_lines});
     channels_attach(channels, "fuzz", epoch, 1, pair[0], false);
     struct channel_request request = {.name = "fuzz",
@@ -133,7 +133,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                       .data = &called};
     g_assert(channel_call(channels, &request, &refusal) != NULL);
     ids[0] = hear_id(pair[1]);
-    state_writer_begin_call(writer, ids[0], "0123456789abcdef0123456789abcdef", 0);
+    if (size % 2 == 0) state_writer_begin_call(writer, ids[0], "0123456789abcdef0123456789abcdef");
+    else state_writer_begin_message(writer, ids[0], (struct message_id){1, 1});
     request.is_idempotent = false;
     request.is_handoff = true;
     request.type = "begin_handoff";

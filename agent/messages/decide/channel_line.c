@@ -51,6 +51,9 @@ static void read_member(struct json_text key, struct json_text value, void *data
         if (!is_text(value, "null")) line->error = value;
     } else if (is_text(key, "idempotency_key")) {
         line->has_idempotency_key = true;
+    } else if (is_text(key, "timeout_ms")) {
+        line->has_timeout = true;
+        line->timeout_ms = read_number(value) <= LIMIT_CALL_MS ? read_number(value) : 0;
     } else if (is_text(key, "calls")) {
         if (is_array_of_ids(value)) line->calls = value;
         else line->is_invalid = true;

@@ -39,8 +39,10 @@ struct channel_line {
     struct json_text calls; /* the array of the unanswered calls that have a part in its changes */
     bool has_alarm, deletes_key, has_idempotency_key;
     uint64_t alarm_at_ms; /* since 1970; 0 cancels the alarm */
-    bool is_invalid;      /* its `alarm_at`, `calls` or `delete` has an impossible value */
-    bool too_large;       /* the line or a value exceeds its limit; do not use the values */
+    uint64_t timeout_ms;  /* 0: it has none, or an impossible one */
+    bool has_timeout;
+    bool is_invalid; /* its `alarm_at`, `calls` or `delete` has an impossible value */
+    bool too_large;  /* the line or a value exceeds its limit; do not use the values */
 };
 /* Returns the objects of a line (struct channel_line), or NULL with `fault` if it is malformed. */
 GArray *channel_line_parse(const char *text, size_t size, struct fault *fault);
@@ -59,9 +61,9 @@ bool channel_id_is_idempotent(uint64_t id);
 
 /* How a process relates to its stored state. This outlives the agent: see channel_set_mark. */
 enum channel_mark {
-    MARK_NEW,   /* it has not been sent the state */
-    MARK_CLEAN, /* every state that was read from it is committed */
-    MARK_DIRTY,
+    MARK_NEW,     /* it has not been sent the state */
+    MARK_CLEAN,   /* every state that was read from it is committed */
+    MARK_DIRTY,   /* or it may be handling a message or an alarm, which would be repeated */
     MARK_IN_CALL, /* clean, but it may not have answered a call with an Idempotency-Key */
 };
 

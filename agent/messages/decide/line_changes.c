@@ -1,6 +1,7 @@
 #include "agent/messages/decide/line_changes.h"
-#include "lib/base/each.h"
-#include <inttypes.h>
+#include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/json/json_tree.h"
 
 #define NAMED_CALLS_MAX (4 * OPEN_CALLS_MAX) /* in one line; each costs a search */
 #define NAME_BYTES_MAX 1024 /* of `to` and `key`, with escapes; the servers check the rest */
@@ -23,43 +24,61 @@ static bool is_short_string(struct json_text value)
 static bool is_valid_send(const struct channel_line *send)
 {
     struct json_text to, key;
+    if (send->has_timeout && send->timeout_ms == 0) return false;
     if (send->body.size == 0 || !json_text_member(send->whole, "to", &to)) return false;
     return is_short_string(to) &&
            (!json_text_member(send->whole, "key", &key) || is_short_string(key));
 }
 
-char *line_changes_message(const struct channel_line *send)
+char *line_changes_read_name(const struct channel_line *line, const char *member)
 {
-    GString *message = g_string_new("{");
-    struct json_text value;
-    if (send->id != 0) g_string_append_printf(message, "\"id\":%" PRIu64 ",", send->id);
-    if (json_text_member(send->whole, "to", &value))
-        g_string_append_printf(message, "\"to\":%.*s,", (int)value.size, value.text);
-    if (json_text_member(send->whole, "key", &value))
-        g_string_append_printf(message, "\"key\":%.*s,", (int)value.size, value.text);
-    g_string_append_printf(message, "\"body\":%.*s}", (int)send->body.size, send->body.text);
-    return g_string_free(message, FALSE);
+    struct json_text text, plain;
+    if (!json_text_member(line->whole, member, &text) || !is_short_string(text)) return NULL;
+    struct fault fault;
+    g_autoptr(cJSON) parsed =
+        json_text_plain_string(text, &plain) ? NULL : json_parse(text.text, text.size, &fault);
+    char *name = parsed != NULL ? g_strndup(parsed->valuestring, INBOX_NAME_BYTES)
+                                : g_strndup(text.text + 1, MIN(text.size - 2, INBOX_NAME_BYTES));
+    const char *valid_end;
+    g_utf8_validate(name, -1, &valid_end);
+    name[valid_end - name] = '\0';
+    return name;
+}
+
+Brood__InboxOperation *line_changes_read_send(const struct channel_line *send, uint64_t epoch,
+                                              uint32_t incarnation)
+{
+    Brood__InboxOperation *operation = message_new(&brood__inbox_operation__descriptor);
+    operation->kind = INBOX_OPERATION(SEND);
+    operation->to = line_changes_read_name(send, "to");
+    operation->key = line_changes_read_name(send, "key");
+    operation->body = g_strndup(send->body.text, send->body.size);
+    if (send->id == 0) return operation;
+    operation->reply_address = message_new(&brood__reply_address__descriptor);
+    operation->reply_address->epoch = epoch;
+    operation->reply_address->incarnation = incarnation;
+    operation->reply_address->id = send->id;
+    return operation;
 }
 
 /* ------------------------------------------------------------------ examining a line */
 
 static void add_call(struct line_changes *changes, const GArray *open_calls, uint64_t id)
 {
-    if (!channel_id_is_idempotent(id)) return;
-    if (open_calls_find(open_calls, id) != NULL) changes->has_known_call = true;
-    else changes->has_unknown_call = true;
+    changes->has_unknown_call |=
+        channel_id_is_idempotent(id) && open_calls_find(open_calls, id) == NULL;
 }
 
 static void add_reply(struct line_changes *changes, const struct channel_line *reply,
-                      const GArray *open_calls, uint64_t alarm_id)
+                      const GArray *open_calls)
 {
-    if (reply->id != 0 && reply->id == alarm_id) {
-        changes->ends_alarm |= reply->error.size == 0;
-        return;
-    }
+    const struct open_call *call = open_calls_find(open_calls, reply->id);
     add_call(changes, open_calls, reply->id);
     changes->answers_call |=
-        reply->role == LINE_REPLY || open_calls_find(open_calls, reply->id) != NULL;
+        call != NULL ? call->kind == OPEN_KEYED_CALL : reply->role == LINE_REPLY;
+    if (call == NULL || call->kind != OPEN_MESSAGE) return;
+    changes->answers_message = true;
+    if (!reply->too_large) changes->message_bytes += reply->body.size + reply->error.size;
 }
 
 static void add_stored_values(struct line_changes *changes, const struct channel_line *line)
@@ -69,6 +88,8 @@ static void add_stored_values(struct line_changes *changes, const struct channel
     changes->has_effects = true;
     changes->is_too_large |= line->too_large;
     changes->is_invalid |= line->role == LINE_SEND && !is_valid_send(line);
+    changes->sends |= line->role == LINE_SEND;
+    if (line->role == LINE_SEND) changes->message_bytes += line->whole.size;
     changes->deletes_key |= line->deletes_key;
     if (line->state.size > 0) changes->state = line->state;
     if (line->has_alarm) changes->alarm_at_ms = line->alarm_at_ms;
@@ -83,8 +104,7 @@ static bool may_involve_other_calls(const struct channel_line *line)
     return line->role == LINE_WRITE || (!is_reply(line) && has_change(line));
 }
 
-struct line_changes line_changes_of(const GArray *lines, const GArray *open_calls,
-                                    uint64_t alarm_id)
+struct line_changes line_changes_of(const GArray *lines, const GArray *open_calls)
 {
     struct line_changes changes = {0};
     size_t named_count = 0;
@@ -93,7 +113,7 @@ struct line_changes line_changes_of(const GArray *lines, const GArray *open_call
             return (struct line_changes){.is_too_large = line->too_large, .is_invalid = true};
         if (line->role == LINE_OTHER) continue;
         add_stored_values(&changes, line);
-        if (is_reply(line)) add_reply(&changes, line, open_calls, alarm_id);
+        if (is_reply(line)) add_reply(&changes, line, open_calls);
         changes.is_handoff |= line->role == LINE_HANDOFF;
         changes.serves |= line->role == LINE_CALL || line->role == LINE_SEND;
         changes.involves_all_calls |= may_involve_other_calls(line);
@@ -110,7 +130,7 @@ struct line_changes line_changes_of(const GArray *lines, const GArray *open_call
     return changes;
 }
 
-/* ------------------------------------------------------------------ receipts */
+/* ------------------------------------------------------------------ open calls */
 
 static void find_involved(const struct line_changes *changes, const GArray *lines,
                           GArray *open_calls)
@@ -136,30 +156,67 @@ static struct call_receipt receipt_of(const struct channel_line *reply)
     return (struct call_receipt){RECEIPT_REPLY, reply->body};
 }
 
-GString *line_changes_end_calls(const struct line_changes *changes, const GArray *lines,
-                                GArray *open_calls, uint32_t date_s)
+static Brood__InboxOperation *operation_of(const struct channel_line *reply, struct message_id id)
 {
-    GString *receipts = g_string_new(NULL);
+    static const char large_error[] =
+        "{\"code\":\"too_large\",\"detail\":\"the error exceeds 8 KiB\"}";
+    if (reply->error.size == 0) {
+        Brood__InboxOperation *finish = mail_operation_new(INBOX_OPERATION(FINISH), id);
+        if (reply->too_large) return finish;
+        finish->body =
+            reply->body.size > 0 ? g_strndup(reply->body.text, reply->body.size) : g_strdup("null");
+        return finish;
+    }
+    bool is_transient = channel_error_is_transient(reply->error);
+    Brood__InboxOperation *operation =
+        mail_operation_new(is_transient ? INBOX_OPERATION(FAIL) : INBOX_OPERATION(REFUSE), id);
+    operation->error =
+        reply->too_large ? g_strdup(large_error) : g_strndup(reply->error.text, reply->error.size);
+    return operation;
+}
+
+static void consume_part(struct consumed *consumed, struct open_call *call, uint32_t date_s)
+{
+    if (call->is_begun) return;
+    call->is_begun = true;
+    consumed->has_alarm |= call->kind == OPEN_ALARM;
+    if (call->kind == OPEN_KEYED_CALL)
+        receipt_lines_append(consumed->receipts, call->receipt_id, date_s,
+                             (struct call_receipt){.kind = RECEIPT_BEGUN});
+    if (call->kind == OPEN_MESSAGE)
+        g_ptr_array_add(consumed->operations,
+                        mail_operation_new(INBOX_OPERATION(BEGIN), call->message));
+}
+
+static void consume_reply(struct consumed *consumed, struct open_call *call,
+                          const struct channel_line *reply, uint32_t date_s)
+{
+    /* A repeat must not suggest that such a call has had no effect, or may yet succeed. */
+    bool is_transient = channel_error_is_transient(reply->error);
+    bool is_partial = reply->error.size > 0 &&
+                      (call->is_begun || call->is_involved || (is_transient && has_change(reply)));
+    /* The receipt is renewed, because its ten minutes count from the reply. */
+    if (call->kind == OPEN_KEYED_CALL) call->is_begun = false;
+    if (is_partial) consume_part(consumed, call, date_s);
+    if (call->kind == OPEN_MESSAGE)
+        g_ptr_array_add(consumed->operations, operation_of(reply, call->message));
+    else if (call->kind == OPEN_ALARM) consumed->has_alarm |= reply->error.size == 0;
+    else if (!is_partial && !is_transient)
+        receipt_lines_append(consumed->receipts, call->receipt_id, date_s, receipt_of(reply));
+}
+
+struct consumed line_changes_consume(const struct line_changes *changes, const GArray *lines,
+                                     GArray *open_calls, uint32_t date_s)
+{
+    struct consumed consumed = {g_string_new(NULL), g_ptr_array_new(), false};
     find_involved(changes, lines, open_calls);
     EACH_ELEMENT (const struct channel_line, line, lines) {
-        const struct open_call *call =
-            is_reply(line) ? open_calls_find(open_calls, line->id) : NULL;
+        struct open_call *call = is_reply(line) ? open_calls_find(open_calls, line->id) : NULL;
         if (call == NULL) continue;
-        /* A repeat must not suggest that such a call has had no effect, or may yet succeed. */
-        bool is_transient = channel_error_is_transient(line->error);
-        bool is_partial = line->error.size > 0 && (call->is_begun || call->is_involved ||
-                                                   (is_transient && has_change(line)));
-        if (is_partial || !is_transient)
-            receipt_lines_append(receipts, call->receipt_id, date_s,
-                                 is_partial ? (struct call_receipt){.kind = RECEIPT_BEGUN}
-                                            : receipt_of(line));
+        consume_reply(&consumed, call, line, date_s);
         open_calls_remove(open_calls, call);
     }
-    EACH_ELEMENT (struct open_call, call, open_calls) {
-        if (call->is_begun || !call->is_involved) continue;
-        call->is_begun = true;
-        receipt_lines_append(receipts, call->receipt_id, date_s,
-                             (struct call_receipt){.kind = RECEIPT_BEGUN});
-    }
-    return receipts;
+    EACH_ELEMENT (struct open_call, call, open_calls)
+        if (call->is_involved) consume_part(&consumed, call, date_s);
+    return consumed;
 }

@@ -7,6 +7,10 @@
 #define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
 
 #define PENDING_RECEIPTS_MAX 1500 /* so that their request fits into a log entry */
+/* Of pending operations. Reading pauses at the first. The second leaves room for the rest of a
+ * request in a log entry, and is reached only by lines that are read regardless. */
+#define BACKED_UP_BYTES (64u * 1024)
+#define PENDING_BYTES_MAX (LIMIT_COMMAND_BYTES / 2 + BACKED_UP_BYTES)
 /* Of an archive that is written again. A whole one may not fit into a log entry. */
 #define ARCHIVE_PART_BYTES ((size_t)1500 * RECEIPT_RECORD_SIZE)
 
@@ -38,9 +42,10 @@ struct state_writer {
     /* Whose archive is being written again, or NULL, and how much of that is committed or sent. */
     struct stored_state *resent;
     size_t resent_bytes, sent_archive_bytes;
-    uint64_t send_count;
-    bool outbox_has_changed;
-    char *send_error; /* to be reported, or NULL */
+    struct mail *mail;
+    uint64_t sent_operation_total; /* that the request in flight leads to; 0: it has no operation */
+    bool has_sent_awaited;         /* with that request */
+    bool is_held;                  /* the last request has found an inbox full */
 
     /* The current process. */
     bool is_delivered;
@@ -49,8 +54,8 @@ struct state_writer {
     enum write_outcome last_drop; /* why its changes were dropped; WRITE_COMMITTED: none were */
     GArray *open_calls;           /* see open_calls.h */
     bool has_unknown_calls;       /* an earlier agent has given it calls with keys */
-    uint64_t alarm_id;
-    bool reply_clears_alarm;
+    struct awaited_calls awaited;
+    bool handler_clears_alarm; /* the alarm is still the one that has fired */
 };
 
 const char *write_outcome_describe(enum write_outcome outcome)
@@ -62,7 +67,6 @@ const char *write_outcome_describe(enum write_outcome outcome)
                             "keep larger data in saved files, under BROOD_DATA_DIR",
         [WRITE_INVALID] = "the state was not stored, because its JSON, 'alarm_at', 'calls', "
                           "'delete' or 'send' is invalid",
-        [WRITE_OUTBOX_FULL] = "the state was not stored, because the outbox would exceed 128 KiB",
         [WRITE_LIMIT] = "the state was not stored, because on_demand.max_state_bytes is reached",
         [WRITE_NO_SPACE] = "the state was not stored, because the leader's disk is nearly full",
         [WRITE_DISCARDED] = "the state was not stored, because the process no longer owns it",
@@ -134,11 +138,6 @@ static bool has_alarm(const struct stored_state *stored)
     return stored->has_alarm_at;
 }
 
-static bool has_outbox(const struct stored_state *stored)
-{
-    return stored->has_outbox;
-}
-
 static bool has_deletion(const struct stored_state *stored)
 {
     return stored->has_deletes_key;
@@ -148,6 +147,8 @@ struct state_writer *state_writer_new(bool is_worker)
 {
     struct state_writer *writer = g_new0(struct state_writer, 1);
     writer->open_calls = open_calls_new();
+    writer->mail = mail_new();
+    awaited_calls_open(&writer->awaited);
     writer->is_worker = is_worker;
     return writer;
 }
@@ -159,17 +160,27 @@ void state_writer_free(struct state_writer *writer)
     batch_clear(&writer->queued);
     stored_state_unref(writer->resent);
     g_array_unref(writer->open_calls);
-    g_free(writer->send_error);
+    mail_free(writer->mail);
+    awaited_calls_close(&writer->awaited);
     g_free(writer);
 }
 
-void state_writer_load(struct state_writer *writer, const Brood__StoredState *stored)
+static void load(struct state_writer *writer, const Brood__StateResponse *response)
 {
-    if (writer->committed != NULL || !stored_state_check(stored, NULL)) return;
-    writer->committed = stored_state_apply(NULL, stored);
-    writer->base_index = stored->index;
-    writer->outbox_has_changed = true;
+    g_clear_pointer(&writer->committed, stored_state_unref);
+    if (!stored_state_check(response->stored, NULL)) return;
+    writer->committed = stored_state_apply(NULL, response->stored);
+    writer->base_index = response->stored->index;
+    mail_load(writer->mail, response->inbox);
     if (state_writer_text(writer) == NULL) writer->is_delivered = true;
+}
+
+/* A follower may not have applied the last commit, so only arrivals are taken once it is loaded. */
+void state_writer_load(struct state_writer *writer, const Brood__StateResponse *pushed)
+{
+    if (writer->committed == NULL && pushed->stored != NULL) load(writer, pushed);
+    else if (pushed->inbox != NULL) mail_add_arrivals(writer->mail, pushed->inbox);
+    if (pushed->inbox_is_stale) mail_invalidate(writer->mail);
 }
 
 bool state_writer_is_loaded(const struct state_writer *writer)
@@ -193,22 +204,12 @@ uint64_t state_writer_alarm_at_ms(const struct state_writer *writer)
     return newest != NULL ? newest->alarm_at_ms : 0;
 }
 
-static bool wants_deletion(const struct state_writer *writer)
-{
-    const struct stored_state *newest = find_newest(writer, has_deletion);
-    return newest != NULL && newest->deletes_key;
-}
-
 /* Whether the servers delete the key with the pending changes, so that no later one can be stored.
  */
 static bool is_deleted(const struct state_writer *writer)
 {
-    return wants_deletion(writer) && !state_writer_has_messages(writer);
-}
-
-static const char *current_outbox(const struct state_writer *writer)
-{
-    return stored_state_outbox(find_newest(writer, has_outbox));
+    const struct stored_state *newest = find_newest(writer, has_deletion);
+    return newest != NULL && newest->deletes_key;
 }
 
 /* ------------------------------------------------------------------ the process */
@@ -226,11 +227,13 @@ void state_writer_begin_process(struct state_writer *writer, enum channel_mark m
     writer->is_delivered = mark != MARK_NEW || has_no_state;
     writer->restart_reason = NULL;
     writer->last_drop = WRITE_COMMITTED;
-    writer->alarm_id = 0;
+    awaited_calls_clear(&writer->awaited);
     g_array_set_size(writer->open_calls, 0);
     writer->has_unknown_calls = mark == MARK_IN_CALL;
-    if (mark == MARK_DIRTY)
-        require_restart(writer, "the agent exited while the state was being stored", false);
+    if (mark != MARK_DIRTY) return;
+    require_restart(
+        writer, "the agent exited while a message was being handled or the state stored", false);
+    awaited_calls_repeat(&writer->awaited);
 }
 
 void state_writer_set_delivered(struct state_writer *writer)
@@ -256,6 +259,10 @@ enum channel_mark state_writer_mark(const struct state_writer *writer)
     /* The next agent would not know that the process remembers a message. */
     if (state_writer_owes_service(writer)) return MARK_DIRTY;
     if (writer->sent.has_own_write || writer->queued.has_own_write) return MARK_DIRTY;
+    /* It would repeat these beside their handlers. */
+    if (open_calls_have(writer->open_calls, OPEN_MESSAGE) ||
+        open_calls_have(writer->open_calls, OPEN_ALARM))
+        return MARK_DIRTY;
     return writer->open_calls->len > 0 || writer->has_unknown_calls ? MARK_IN_CALL : MARK_CLEAN;
 }
 
@@ -291,10 +298,9 @@ bool state_writer_record_service(struct state_writer *writer, uint64_t now_ms)
 
 /* ------------------------------------------------------------------ calls */
 
-static bool is_in_progress(const struct state_writer *writer, const struct arrival *arrival)
+static bool is_in_progress(const struct state_writer *writer, const char *id)
 {
-    const char *id = arrival->receipt_id;
-    return open_calls_hold_back(writer->open_calls, id, arrival->now_ms) ||
+    return open_calls_find_key(writer->open_calls, id) != NULL ||
            stored_state_find_receipt(writer->sent.change, id).kind != RECEIPT_NONE ||
            stored_state_find_receipt(writer->queued.change, id).kind != RECEIPT_NONE;
 }
@@ -318,51 +324,45 @@ static bool has_too_many_receipts(const struct state_writer *writer, uint64_t da
            LIMIT_CURRENT_RECEIPTS;
 }
 
-static enum admission admit_key(struct state_writer *writer, const struct arrival *arrival,
-                                struct call_receipt *receipt)
+static enum admission admit_key(const struct state_writer *writer, const char *receipt_id,
+                                uint64_t date_ms, struct call_receipt *receipt)
 {
     if (writer->committed == NULL) return ADMISSION_UNAVAILABLE;
-    *receipt = stored_state_find_receipt(writer->committed, arrival->receipt_id);
+    *receipt = stored_state_find_receipt(writer->committed, receipt_id);
     if (receipt->kind == RECEIPT_OTHER_BODY) return ADMISSION_KEY_REUSED;
-    if (is_in_progress(writer, arrival)) {
+    if (is_in_progress(writer, receipt_id)) {
         if (receipt->kind == RECEIPT_NONE || receipt->kind == RECEIPT_BEGUN)
             return ADMISSION_IN_PROGRESS;
     }
     if (receipt->kind != RECEIPT_NONE) return ADMISSION_REPLAY;
-    if (arrival->since_s != 0 && arrival->since_s <= writer->committed->forgotten_s)
-        return ADMISSION_FORGOTTEN;
     if (count_pending_receipts(writer) >= PENDING_RECEIPTS_MAX) return ADMISSION_BUSY;
-    if (has_too_many_receipts(writer, arrival->date_ms)) return ADMISSION_TOO_MANY_KEYS;
-    return open_calls_make_room(writer->open_calls, arrival->now_ms) ? ADMISSION_DELIVER
-                                                                     : ADMISSION_BUSY;
+    if (has_too_many_receipts(writer, date_ms)) return ADMISSION_TOO_MANY_KEYS;
+    return writer->open_calls->len < OPEN_CALLS_MAX ? ADMISSION_DELIVER : ADMISSION_BUSY;
 }
 
 static enum admission admit_any(const struct state_writer *writer)
 {
     if (writer->has_timed_out) return ADMISSION_UNAVAILABLE;
+    if (writer->is_held) return ADMISSION_HELD;
     if (is_deleted(writer)) return ADMISSION_NOT_READY;
     if (writer->is_delivered && writer->restart_reason == NULL) return ADMISSION_DELIVER;
     return writer->committed != NULL ? ADMISSION_NOT_READY : ADMISSION_UNAVAILABLE;
 }
 
-enum admission state_writer_admit(struct state_writer *writer, const struct arrival *arrival,
-                                  struct call_receipt *receipt)
+enum admission state_writer_admit(const struct state_writer *writer, const char *receipt_id,
+                                  uint64_t date_ms, struct call_receipt *receipt)
 {
     enum admission admission = ADMISSION_DELIVER;
-    if (arrival->receipt_id != NULL) admission = admit_key(writer, arrival, receipt);
-    if (admission == ADMISSION_DELIVER) admission = admit_any(writer);
-    /* Other children are not held back, because two full outboxes could wait for each other. */
-    if (admission == ADMISSION_DELIVER && arrival->is_from_client &&
-        state_writer_is_backed_up(writer))
-        return ADMISSION_OUTBOX_BUSY;
-    return admission;
+    if (receipt_id != NULL) admission = admit_key(writer, receipt_id, date_ms, receipt);
+    return admission == ADMISSION_DELIVER ? admit_any(writer) : admission;
 }
 
-void state_writer_begin_call(struct state_writer *writer, uint64_t id, const char *receipt_id,
-                             uint64_t end_ms)
+void state_writer_begin_call(struct state_writer *writer, uint64_t id, const char *receipt_id)
 {
     g_assert(channel_id_is_idempotent(id));
-    open_calls_add(writer->open_calls, id, receipt_id, end_ms);
+    struct open_call call = {.id = id, .kind = OPEN_KEYED_CALL};
+    g_strlcpy(call.receipt_id, receipt_id, sizeof call.receipt_id);
+    g_array_append_val(writer->open_calls, call);
 }
 
 bool state_writer_is_partial(const struct state_writer *writer, const char *receipt_id)
@@ -373,14 +373,97 @@ bool state_writer_is_partial(const struct state_writer *writer, const char *rece
 uint64_t state_writer_next_alarm_ms(const struct state_writer *writer)
 {
     if (writer->committed == NULL || admit_any(writer) != ADMISSION_DELIVER) return 0;
+    if (open_calls_have(writer->open_calls, OPEN_ALARM)) return 0;
     uint64_t at_ms = writer->committed->alarm_at_ms;
     return state_writer_alarm_at_ms(writer) == at_ms ? at_ms : 0;
 }
 
 void state_writer_begin_alarm(struct state_writer *writer, uint64_t id)
 {
-    writer->alarm_id = id;
-    writer->reply_clears_alarm = true;
+    struct open_call call = {.id = id, .kind = OPEN_ALARM};
+    g_array_append_val(writer->open_calls, call);
+    writer->handler_clears_alarm = true;
+}
+
+/* ------------------------------------------------------------------ messages */
+
+const struct mail *state_writer_mail(const struct state_writer *writer)
+{
+    return writer->mail;
+}
+
+struct awaited_calls *state_writer_awaited(struct state_writer *writer)
+{
+    return &writer->awaited;
+}
+
+/* Queues an operation that the agent makes for a message. `detail` may be NULL, and must need no
+ * escapes. */
+static void add_own_operation(struct state_writer *writer, Brood__InboxOperation__Kind kind,
+                              struct message_id id, const char *detail,
+                              const struct line_context *context)
+{
+    if (is_deleted(writer) || writer->is_unassigned || mail_find(writer->mail, id) == NULL) return;
+    Brood__InboxOperation *operation = mail_operation_new(kind, id);
+    if (detail != NULL)
+        operation->error = g_strdup_printf("{\"code\":\"exception\",\"detail\":\"%s\"}", detail);
+    mail_add_operation(writer->mail, operation, context->date_ms);
+    advance_position(writer, context->now_ms);
+}
+
+void state_writer_abandon_call(struct state_writer *writer, uint64_t id, bool is_crash,
+                               const struct line_context *context)
+{
+    const struct open_call *call = open_calls_find(writer->open_calls, id);
+    if (call == NULL) return;
+    if (call->kind == OPEN_MESSAGE && (is_crash || call->is_begun))
+        add_own_operation(writer, INBOX_OPERATION(CRASH), call->message, writer->restart_reason,
+                          context);
+    open_calls_remove(writer->open_calls, call);
+}
+
+GArray *state_writer_next_messages(struct state_writer *writer, const struct line_context *context,
+                                   uint64_t *retry_date_ms)
+{
+    GArray *next = g_array_new(FALSE, FALSE, sizeof(struct message_id));
+    *retry_date_ms = UINT64_MAX;
+    if (writer->committed == NULL || writer->is_unassigned || is_deleted(writer)) return next;
+    bool takes_work = admit_any(writer) == ADMISSION_DELIVER && !state_writer_is_backed_up(writer);
+    g_autoptr(GArray) ids =
+        mail_list_deliverable(writer->mail, writer->open_calls, context->date_ms, retry_date_ms);
+    EACH_ELEMENT (const struct message_id, id, ids) {
+        const Brood__InboxMessage *message = mail_find(writer->mail, *id);
+        if (message->state == INBOX_STATE(BEGUN)) {
+            add_own_operation(writer, INBOX_OPERATION(CRASH), *id, NULL, context);
+            *retry_date_ms = 0; /* another one may have been waiting behind it */
+        } else if (takes_work || message->kind == INBOX_KIND(RESULT)) {
+            g_array_append_vals(next, id, 1);
+        }
+    }
+    return next;
+}
+
+void state_writer_begin_message(struct state_writer *writer, uint64_t id, struct message_id message)
+{
+    g_assert(channel_id_is_idempotent(id));
+    struct open_call call = {.id = id, .kind = OPEN_MESSAGE, .message = message};
+    g_array_append_val(writer->open_calls, call);
+}
+
+void state_writer_end_result(struct state_writer *writer, struct message_id message,
+                             const struct line_context *context)
+{
+    add_own_operation(writer, INBOX_OPERATION(FINISH), message, NULL, context);
+}
+
+bool state_writer_is_held(const struct state_writer *writer)
+{
+    return writer->is_held;
+}
+
+bool state_writer_is_backed_up(const struct state_writer *writer)
+{
+    return mail_pending_bytes(writer->mail) >= BACKED_UP_BYTES;
 }
 
 /* ------------------------------------------------------------------ lines */
@@ -401,61 +484,72 @@ static uint64_t last_receipt_number(const struct state_writer *writer)
     return MAX(committed, MAX(sent, queued));
 }
 
-/* An alarm that is set while it fires must outlast the reply, even if its time is the same. */
+/* An alarm that is set while it fires must outlast the handler, even if its time is the same. */
 static void take_alarm(struct state_writer *writer, const struct line_changes *changes,
-                       Brood__StoredState *change)
+                       bool is_consumed, Brood__StoredState *change)
 {
     if (changes->has_alarm) {
-        writer->reply_clears_alarm = false;
         if (writer->committed == NULL || changes->alarm_at_ms != state_writer_alarm_at_ms(writer))
             MESSAGE_SET(change, alarm_at, changes->alarm_at_ms);
-    } else if (changes->ends_alarm && writer->reply_clears_alarm) {
+    } else if (is_consumed && writer->handler_clears_alarm) {
         MESSAGE_SET(change, alarm_at, 0);
     }
+    if (changes->has_alarm || is_consumed) writer->handler_clears_alarm = false;
 }
 
-/* Returns the outbox with the messages that the lines send, or NULL if they send none. */
-static GString *extend_outbox(struct state_writer *writer, const GArray *lines,
-                              const struct line_context *context)
+/* Takes ownership of `operations`. Only a call needs its reply. */
+static void queue_operations(struct state_writer *writer, const GArray *lines,
+                             GPtrArray *operations, const struct line_context *context)
 {
-    GString *outbox = NULL;
-    EACH_ELEMENT (const struct channel_line, line, lines) {
-        if (line->role != LINE_SEND) continue;
-        if (outbox == NULL) outbox = g_string_new(current_outbox(writer));
-        writer->send_count++;
-        g_autofree char *message = line_changes_message(line);
-        outbox_append(outbox, context, writer->send_count,
-                      (struct json_text){message, strlen(message)});
+    bool has_consumed = false;
+    EACH_ELEMENT (const struct channel_line, line, lines)
+        if (line->role == LINE_SEND)
+            mail_add_operation(writer->mail,
+                               line_changes_read_send(line, context->epoch, context->incarnation),
+                               context->date_ms);
+    EACH_POINTER (Brood__InboxOperation, operation, operations) {
+        const Brood__InboxMessage *message =
+            mail_find(writer->mail, (struct message_id){operation->index, operation->number});
+        if (message == NULL || message->kind != INBOX_KIND(CALL))
+            g_clear_pointer(&operation->body, g_free);
+        has_consumed |= operation->kind != INBOX_OPERATION(FAIL);
+        mail_add_operation(writer->mail, operation, context->date_ms);
     }
-    return outbox;
+    /* Putting the state back would undo its effect, but not bring the message back. */
+    if (has_consumed) state_writer_record_service(writer, context->now_ms);
+    g_ptr_array_unref(operations);
 }
 
 static void queue_change(struct state_writer *writer, const struct line_changes *changes,
-                         const GString *outbox, const GString *receipts, uint64_t now_ms)
+                         const GArray *lines, const struct line_context *context)
 {
+    struct consumed consumed = line_changes_consume(changes, lines, writer->open_calls,
+                                                    (uint32_t)(context->date_ms / 1000));
+    g_autoptr(GString) receipts = consumed.receipts;
+    bool has_operations = changes->sends || consumed.operations->len > 0;
+    queue_operations(writer, lines, consumed.operations, context);
+
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     g_autofree char *text = NULL;
     if (changes->state.size > 0 && !is_current_text(writer, changes->state))
         change.text = text = g_strndup(changes->state.text, changes->state.size);
-    take_alarm(writer, changes, &change);
-    if (outbox != NULL) change.outbox = outbox->str;
+    take_alarm(writer, changes, consumed.has_alarm, &change);
     if (changes->deletes_key) MESSAGE_SET(&change, deletes_key, true);
     bool is_remembered =
-        text != NULL || change.has_alarm_at || outbox != NULL || changes->deletes_key;
-    if (!is_remembered && receipts->len == 0) return;
-    if (is_remembered && !changes->deletes_key && wants_deletion(writer))
-        MESSAGE_SET(&change, deletes_key, false);
+        text != NULL || change.has_alarm_at || changes->sends || changes->deletes_key;
+    if (!is_remembered && receipts->len == 0 && !has_operations) return;
     if (receipts->len > 0) {
         change.receipts = receipts->str;
         MESSAGE_SET(&change, receipt_total,
                     last_receipt_number(writer) + receipt_lines_of(receipts->str).count);
     }
-    if (changes->state.size > 0 && (changes->answers_call || changes->names_calls))
+    bool answers = changes->answers_call || changes->answers_message;
+    if (changes->state.size > 0 && (answers || changes->names_calls))
         MESSAGE_SET(&change, from_reply, true);
 
     struct batch *queued = &writer->queued;
     stored_state_update(&queued->change, &change);
-    advance_position(writer, now_ms);
+    advance_position(writer, context->now_ms);
     queued->has_handoff |= changes->is_handoff;
     queued->has_own_write |= is_remembered && !changes->is_handoff;
     queued->has_reply |= changes->answers_call;
@@ -470,49 +564,46 @@ enum write_outcome state_writer_outcome(const struct state_writer *writer)
 /* Returns WRITE_COMMITTED if the changes can be stored. Sets `*reason` to a static text if the
  * outcome does not explain the restart. */
 static enum write_outcome find_refusal(const struct state_writer *writer,
-                                       const struct line_changes *changes, const GString *outbox,
-                                       const char **reason)
+                                       const struct line_changes *changes, const char **reason)
 {
     if (changes->is_too_large) return WRITE_TOO_LARGE;
     if (changes->is_invalid || (changes->deletes_key && !writer->is_worker)) return WRITE_INVALID;
-    if (outbox != NULL && outbox->len > LIMIT_OUTBOX_BYTES) return WRITE_OUTBOX_FULL;
+    if (changes->message_bytes > 0 &&
+        mail_pending_bytes(writer->mail) + changes->message_bytes > PENDING_BYTES_MAX)
+        *reason = "it kept sending messages that could not be stored yet";
     /* Without a receipt, a repeat of the call would take effect again. */
     bool lacks_receipt =
         changes->has_unknown_call || (changes->involves_all_calls && writer->has_unknown_calls);
     if (changes->has_effects && lacks_receipt)
-        *reason = "it stored a part of a call that had been abandoned";
-    else if (writer->committed == NULL && (outbox != NULL || changes->has_known_call))
-        *reason = "it sent a message or a reply before its stored state was known";
+        *reason = "it stored a part of a call that an earlier agent had made";
     return *reason != NULL ? WRITE_DISCARDED : WRITE_COMMITTED;
 }
 
 enum write_outcome state_writer_take_lines(struct state_writer *writer, const GArray *lines,
                                            const struct line_context *context)
 {
-    struct line_changes changes = line_changes_of(lines, writer->open_calls, writer->alarm_id);
+    struct line_changes changes = line_changes_of(lines, writer->open_calls);
     /* All calls that were in progress fail because of the service's limit, and not just the first.
      */
     if (writer->restart_reason != NULL && writer->last_drop == WRITE_LIMIT && !changes.is_handoff)
         return WRITE_LIMIT;
     if (writer->restart_reason != NULL || is_deleted(writer)) return WRITE_DISCARDED;
     if (changes.serves) state_writer_record_service(writer, context->now_ms);
-    g_autoptr(GString) outbox = changes.is_too_large ? NULL : extend_outbox(writer, lines, context);
     const char *reason = NULL;
-    enum write_outcome refusal = find_refusal(writer, &changes, outbox, &reason);
+    enum write_outcome refusal = find_refusal(writer, &changes, &reason);
     if (refusal != WRITE_COMMITTED) {
         /* After a failed hand-off the process may keep running: it does not rely on that write. */
         if (reason != NULL) require_restart(writer, reason, false);
         else if (!changes.is_handoff || lines->len > 1)
-            require_restart(writer, write_outcome_describe(refusal), !changes.answers_call);
+            require_restart(writer, write_outcome_describe(refusal),
+                            !changes.answers_call && !changes.answers_message);
         return refusal;
     }
     if (changes.state.size > 0 && !writer->is_delivered) {
         state_writer_note_unread_state(writer);
         return WRITE_DISCARDED;
     }
-    g_autoptr(GString) receipts = line_changes_end_calls(&changes, lines, writer->open_calls,
-                                                         (uint32_t)(context->date_ms / 1000));
-    queue_change(writer, &changes, outbox, receipts, context->now_ms);
+    queue_change(writer, &changes, lines, context);
     return state_writer_outcome(writer);
 }
 
@@ -526,63 +617,16 @@ uint64_t state_writer_committed(const struct state_writer *writer)
     return writer->committed_position;
 }
 
-/* ------------------------------------------------------------------ the outbox */
-
-GArray *state_writer_review_outbox(struct state_writer *writer)
-{
-    if (!writer->outbox_has_changed) return NULL;
-    writer->outbox_has_changed = false;
-    const char *committed = writer->is_unassigned ? "" : stored_state_outbox(writer->committed);
-    return outbox_find_deliverable(current_outbox(writer), committed);
-}
-
-bool state_writer_is_backed_up(const struct state_writer *writer)
-{
-    const struct stored_state *newest = find_newest(writer, has_outbox);
-    return newest != NULL && newest->outbox_size > LIMIT_OUTBOX_BYTES / 2;
-}
-
-bool state_writer_has_messages(const struct state_writer *writer)
-{
-    return current_outbox(writer)[0] != '\0';
-}
-
-/* Takes ownership of `outbox`, which may be NULL. No reply waits for this change. */
-static void replace_outbox(struct state_writer *writer, char *outbox)
-{
-    if (outbox == NULL) return;
-    Brood__StoredState change = BROOD__STORED_STATE__INIT;
-    change.outbox = outbox;
-    stored_state_update(&writer->queued.change, &change);
-    writer->outbox_has_changed = true;
-    g_free(outbox);
-}
-
-/* If the change is lost, the message is repeated and recognised. */
-void state_writer_end_send(struct state_writer *writer, const char *id)
-{
-    replace_outbox(writer, outbox_without(current_outbox(writer), id));
-}
-
-void state_writer_set_send_since(struct state_writer *writer, const char *id, uint32_t since_s)
-{
-    replace_outbox(writer, outbox_with_since(current_outbox(writer), id, since_s));
-}
-
-void state_writer_report_send_error(struct state_writer *writer, const char *text)
-{
-    string_set(&writer->send_error, text);
-}
-
 /* ------------------------------------------------------------------ requests */
 
-bool state_writer_has_request(const struct state_writer *writer)
+bool state_writer_has_request(const struct state_writer *writer, uint64_t now_ms)
 {
     if (writer->is_in_flight) return false;
     const struct batch *queued = &writer->queued;
     if (queued->change != NULL || queued->position != 0) return true;
-    return !writer->is_unassigned && (writer->committed == NULL || queued->ends_trial ||
-                                      writer->resent != NULL || writer->send_error != NULL);
+    if (writer->is_unassigned) return false;
+    return writer->committed == NULL || queued->ends_trial || writer->resent != NULL ||
+           mail_has_request(writer->mail) || writer->awaited.report_ms <= now_ms;
 }
 
 /* Returns NULL if the whole text must be sent. */
@@ -615,51 +659,63 @@ static void add_archive_part(struct state_writer *writer, Brood__StateRequest *r
 
 Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
 {
-    g_assert(state_writer_has_request(writer));
+    g_assert(state_writer_has_request(writer, UINT64_MAX - 1));
     writer->is_in_flight = true;
+    writer->sent_operation_total = 0;
+    Brood__StateRequest *request = message_new(&brood__state_request__descriptor);
+    request->awaited = awaited_calls_take_change(&writer->awaited);
+    writer->has_sent_awaited = request->awaited != NULL;
+    if (writer->committed == NULL) MESSAGE_SET(request, load, true);
+    /* Their numbers continue from the stored one. */
+    if (writer->committed == NULL && mail_pending_bytes(writer->mail) > 0) return request;
+
     writer->sent = writer->queued;
     writer->queued = (struct batch){.change = NULL};
-
-    Brood__StateRequest *request = message_new(&brood__state_request__descriptor);
     Brood__StoredState change = stored_state_message(writer->sent.change);
     request->patch = make_patch(writer);
     if (request->patch != NULL) change.text = NULL;
     if (writer->sent.change != NULL) request->change = message_copy(&change.base);
     add_archive_part(writer, request);
-    request->send_error = g_steal_pointer(&writer->send_error);
+    mail_begin_request(writer->mail, request,
+                       stored_state_message(writer->committed).operation_total);
+    if (request->n_operations > 0) writer->sent_operation_total = request->change->operation_total;
     if (writer->sent.has_handoff) MESSAGE_SET(request, handoff, true);
     if (writer->sent.has_resend) MESSAGE_SET(request, resend, true);
     if (writer->sent.ends_trial) MESSAGE_SET(request, has_served, true);
-    if (writer->committed == NULL) MESSAGE_SET(request, load, true);
     return request;
 }
 
-static void drop_changes(struct state_writer *writer, enum write_outcome outcome)
+/* Returns the messages (struct message_id) that the changes would have finished. */
+static GArray *drop_changes(struct state_writer *writer, enum write_outcome outcome)
 {
+    GArray *finished = mail_drop_operations(writer->mail);
     /* Its later lines have been discarded. */
     if (is_deleted(writer)) require_restart(writer, write_outcome_describe(outcome), false);
     batch_prepend(&writer->queued, &writer->sent);
     if (writer->queued.has_own_write)
-        require_restart(writer, write_outcome_describe(outcome), !writer->queued.has_reply);
+        require_restart(writer, write_outcome_describe(outcome),
+                        !writer->queued.has_reply && finished->len == 0);
     bool ends_trial = writer->queued.ends_trial; /* a message cannot be taken back */
     batch_clear(&writer->queued);
     writer->queued.ends_trial = ends_trial;
     writer->committed_position = writer->position;
     writer->last_drop = outcome;
     writer->has_timed_out = false;
-    writer->outbox_has_changed = true;
     EACH_ELEMENT (struct open_call, call, writer->open_calls)
         call->is_begun = false; /* its receipt may be among the changes */
+    return finished;
 }
 
 static void commit_sent(struct state_writer *writer)
 {
     Brood__StoredState change = stored_state_message(writer->sent.change);
-    if (writer->committed != NULL && writer->sent.change != NULL)
+    if (writer->sent_operation_total != 0)
+        MESSAGE_SET(&change, operation_total, writer->sent_operation_total);
+    if (writer->committed != NULL && (writer->sent.change != NULL || change.has_operation_total))
         stored_state_update(&writer->committed, &change);
     writer->committed_position = MAX(writer->committed_position, writer->sent.position);
     if (writer->sent.ends_trial) writer->trial = TRIAL_NONE;
-    if (change.outbox != NULL) writer->outbox_has_changed = true;
+    mail_commit_request(writer->mail);
     writer->resent_bytes += writer->sent_archive_bytes;
     if (writer->resent != NULL &&
         writer->resent_bytes == receipt_archive_size(writer->resent->archive))
@@ -678,38 +734,48 @@ static enum write_outcome outcome_of(Brood__StateResponse__Refusal refusal)
     }
 }
 
+/* Without a failure on their record, these messages would be repeated at once, and forever. */
+static void fail_messages(struct state_writer *writer, const GArray *finished,
+                          enum write_outcome outcome, const struct line_context *context)
+{
+    EACH_ELEMENT (const struct message_id, id, finished)
+        add_own_operation(writer, INBOX_OPERATION(FAIL), *id, write_outcome_describe(outcome),
+                          context);
+}
+
 enum write_outcome state_writer_end_request(struct state_writer *writer,
-                                            const Brood__StateResponse *response)
+                                            const Brood__StateResponse *response,
+                                            const struct line_context *context)
 {
     g_assert(writer->is_in_flight);
-    if (response->refusal == REFUSAL(STALE_PATCH)) {
-        writer->base_index = 0;
+    writer->has_sent_awaited = false; /* they are stored even if the changes are refused */
+    writer->is_held = response->refusal == REFUSAL(INBOX_FULL);
+    if (response->refusal == REFUSAL(STALE_PATCH)) writer->base_index = 0;
+    if (response->refusal == REFUSAL(STALE_PATCH) || writer->is_held) {
         state_writer_fail_request(writer, false);
         return WRITE_PENDING;
     }
     enum write_outcome outcome = outcome_of(response->refusal);
     /* Like an outage, a full disk is not the fault of a process that just writes. */
-    if (outcome == WRITE_NO_SPACE && writer->sent.has_own_write && !writer->sent.has_reply) {
+    bool must_be_kept = writer->sent.has_own_write || writer->sent_operation_total != 0;
+    if (outcome == WRITE_NO_SPACE && must_be_kept && !writer->sent.has_reply) {
         state_writer_fail_request(writer, false);
         writer->has_timed_out = true;
         return WRITE_UNKNOWN;
     }
-    /* Dropping the removal of a message would only have it delivered and removed again. */
     if (outcome == WRITE_NO_SPACE && writer->sent.position == 0 && writer->sent.change != NULL) {
         state_writer_fail_request(writer, false);
         return WRITE_UNKNOWN;
     }
     bool is_refused = outcome != WRITE_COMMITTED;
-    if (is_refused) drop_changes(writer, outcome);
-    else commit_sent(writer);
+    g_autoptr(GArray) finished = is_refused ? drop_changes(writer, outcome) : NULL;
+    if (!is_refused) commit_sent(writer);
     if (response->has_index) writer->base_index = response->index;
-    if (is_refused && writer->may_be_applied) outcome = WRITE_UNKNOWN;
-    if (response->stored != NULL) {
-        g_clear_pointer(&writer->committed, stored_state_unref);
-        state_writer_load(writer, response->stored);
-    }
+    if (response->stored != NULL) load(writer, response);
     /* The known state is kept, because after a restore it may be the only copy. */
     writer->is_unassigned = writer->committed == NULL || (is_refused && response->stored == NULL);
+    if (outcome == WRITE_LIMIT) fail_messages(writer, finished, outcome, context);
+    if (is_refused && writer->may_be_applied) outcome = WRITE_UNKNOWN;
     writer->is_in_flight = false;
     writer->may_be_applied = false;
     return outcome;
@@ -721,6 +787,8 @@ void state_writer_fail_request(struct state_writer *writer, bool may_be_applied)
     writer->is_in_flight = false;
     if (may_be_applied && writer->sent.position != 0) writer->may_be_applied = true;
     batch_prepend(&writer->queued, &writer->sent);
+    mail_fail_request(writer->mail);
+    if (writer->has_sent_awaited) awaited_calls_repeat(&writer->awaited);
 }
 
 uint64_t state_writer_timeout_ms(const struct state_writer *writer)
@@ -739,20 +807,22 @@ enum write_outcome state_writer_time_out(struct state_writer *writer)
         writer->has_timed_out = true;
         return WRITE_UNKNOWN;
     }
-    drop_changes(writer, WRITE_NO_QUORUM);
+    g_array_unref(drop_changes(writer, WRITE_NO_QUORUM));
+    writer->is_held = false;
     return WRITE_NO_QUORUM;
 }
 
-void state_writer_resynchronize(struct state_writer *writer)
+void state_writer_resynchronize(struct state_writer *writer, bool is_new_era)
 {
     g_assert(!writer->is_in_flight);
     writer->is_unassigned = false;
-    writer->outbox_has_changed = true;
     writer->base_index = 0;
+    mail_resynchronize(writer->mail, is_new_era);
+    if (is_new_era) awaited_calls_repeat(&writer->awaited);
     const struct stored_state *committed = writer->committed;
     if (committed == NULL) return;
     bool is_empty = committed->text_size == 0 && stored_state_receipt_bytes(committed) == 0;
-    if (is_empty && !committed->has_alarm_at && !committed->has_outbox) return;
+    if (is_empty && !committed->has_alarm_at && committed->operation_total == 0) return;
     stored_state_unref(writer->resent);
     writer->resent = committed->archive != NULL ? stored_state_ref(committed) : NULL;
     writer->resent_bytes = 0;
