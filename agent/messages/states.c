@@ -41,7 +41,7 @@ struct entry {
     struct state_writer *writer;
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
-    bool has_handled_alarm;
+    bool has_handled;                        /* an alarm, or a message from its inbox */
     uint64_t alarm_pause_ms, alarm_retry_ms; /* after errors in the replies to its alarm */
     struct deliveries deliveries;
     uint64_t deliveries_ms;    /* when to follow them next */
@@ -280,6 +280,7 @@ static void on_handler_ended(uint64_t id, enum channel_outcome outcome, void *da
 {
     struct entry *entry = data;
     struct line_context context = context_of(entry);
+    entry->has_handled |= outcome == CHANNEL_DONE;
     bool is_crash = outcome != CHANNEL_CLOSED && !is_told_to_stop(entry);
     if (outcome != CHANNEL_TIMEOUT)
         state_writer_abandon_call(entry->writer, id, is_crash, &context);
@@ -295,7 +296,6 @@ static void on_alarm_done(enum channel_outcome outcome, const struct channel_lin
             CLAMP(2 * entry->alarm_pause_ms, ALARM_PAUSE_MIN_MS, ALARM_PAUSE_MAX_MS);
         entry->alarm_retry_ms = clock_boot_ms() + entry->alarm_pause_ms;
     } else if (outcome == CHANNEL_DONE) {
-        entry->has_handled_alarm = true;
         entry->alarm_pause_ms = 0;
     }
     entry->alarm = NULL;
@@ -594,7 +594,7 @@ enum alarm_progress states_alarm_progress(const struct states *states, const cha
     uint64_t at_ms = state_writer_alarm_at_ms(entry->writer);
     if (clock_boot_ms() < entry->alarm_retry_ms) return ALARM_HANDLED;
     if (at_ms != 0 && at_ms <= session_date_ms(states->session)) return ALARM_DUE;
-    return entry->has_handled_alarm ? ALARM_HANDLED : ALARM_NONE;
+    return entry->has_handled ? ALARM_HANDLED : ALARM_NONE;
 }
 
 bool states_has_diverged(const struct states *states, const char *name)
@@ -758,7 +758,7 @@ bool states_begin_read(struct states *states, const struct channel_origin *origi
                        const struct channel_line *line)
 {
     struct entry *entry = find_entry(states, origin->name, origin->epoch);
-    if (entry == NULL || key_name_key(entry->name) == NULL) return false; /* it has no place */
+    if (entry == NULL) return false;
     if (!awaited_calls_add(state_writer_awaited(entry->writer), line, clock_boot_ms()))
         return false;
     follow_and_report(entry, follow_writer);

@@ -11,7 +11,7 @@
 enum alarm_progress {
     ALARM_NONE,   /* none has been due in this epoch */
     ALARM_DUE,    /* the child has yet to reply to it */
-    ALARM_HANDLED /* it has replied to one, and neither another nor a repeat is due */
+    ALARM_HANDLED /* it has replied to one or to a stored message, and no alarm is due */
 };
 
 struct eviction_hooks {

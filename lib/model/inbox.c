@@ -256,9 +256,9 @@ static void record_attempt(struct inbox *inbox, Brood__InboxMessage changed,
                            const Brood__InboxOperation *operation, enum inbox_effect effect,
                            uint64_t date_ms)
 {
-    g_autofree char *error = NULL;
+    g_autofree char *error = describe_error(operation, LAST_ERROR_BYTES);
     if (operation->kind == INBOX_OPERATION(BEGIN)) MESSAGE_SET(&changed, state, INBOX_STATE(BEGUN));
-    else changed.last_error = error = describe_error(operation, LAST_ERROR_BYTES);
+    else changed.last_error = error;
     if (operation->kind == INBOX_OPERATION(CRASH))
         MESSAGE_SET(&changed, crashes, changed.crashes + 1);
     if (operation->kind == INBOX_OPERATION(FAIL)) {
