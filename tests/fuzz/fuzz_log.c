@@ -17,6 +17,7 @@ static void build(struct state *state)
     fuzz_apply(state, put_child("waiting", "/bin/true"));
     fuzz_apply(state, child_request("db", BROOD__CHILD_REQUEST__KIND__STOP, NULL));
     fuzz_apply(state, fuzz_release("1"));
+    fuzz_fill_inboxes(state, "n1");
 }
 
 static struct state *new_state(void)
@@ -58,6 +59,23 @@ static void add(GPtrArray *corpus, Brood__Command *command)
     brood__command__free_unpacked(command, NULL);
 }
 
+static void add_inbox_operations(GPtrArray *corpus, const struct state *state)
+{
+    static const char *const kinds[] = {"begin", "finish", "refuse", "fail", "crash"};
+    const struct inbox *inbox = state_child(state, "clerk")->inbox;
+    for (size_t i = 0; i < G_N_ELEMENTS(kinds); i++) {
+        g_autofree char *operations =
+            g_strdup_printf("{'kind':'%s','index':%" G_GUINT64_FORMAT ",'number':1,'error':'{}'},"
+                            "{'kind':'send','to':'account','key':'b','body':'4'}",
+                            kinds[i], inbox->arrival_index);
+        Brood__Command *command = fuzz_operations(state, operations);
+        if (i == 0)
+            command->report->report->states[0]->inbox =
+                inbox_part_new(inbox, 0, state_index(state));
+        add(corpus, command);
+    }
+}
+
 void fuzz_seed(GPtrArray *corpus)
 {
     struct state *state = new_state();
@@ -96,5 +114,6 @@ void fuzz_seed(GPtrArray *corpus)
     add(corpus, assign(state, "waiting", "n2"));
     add(corpus, report(state, "web", BROOD__CHILD_STATE__BACKOFF, true));
     add(corpus, report(state, "db", BROOD__CHILD_STATE__STOPPED, true));
+    add_inbox_operations(corpus, state);
     state_free(state);
 }

@@ -82,5 +82,7 @@ void fuzz_seed(GPtrArray *corpus)
     fuzz_apply(state, fuzz_release("1"));
     fuzz_apply(state, fuzz_release("2"));
     add(corpus, state);
+    fuzz_fill_inboxes(state, "n1");
+    add(corpus, state);
     state_free(state);
 }
