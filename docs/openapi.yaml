@@ -6494,7 +6494,7 @@ components:
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused. Earlier versions of the states get as much again."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, new keys and larger states are refused. Earlier versions of the states get as much again."}
     Outcome:
       type: "string"
       description: "`succeeded`, `not_tried`, `killed` and `state_lost` mean that the requested state was reached. `pending` is not final."
@@ -7317,7 +7317,6 @@ components:
                   text: {"type": "string"}
                   offset: {"type": "integer", "format": "int64"}
                   size: {"type": "integer", "format": "int64"}
-        send_error: {"type": "string", "description": "Why a message in the child's outbox is delayed, or was dropped."}
         operations: {"type": "array", "items": {"$ref": "#/components/schemas/InboxOperation"}, "description": "Committed with the change, whose `operation_total` is the number of the last one."}
         inbox: {"$ref": "#/components/schemas/InboxPart"}
         awaited: {"$ref": "#/components/schemas/AwaitedCalls"}
@@ -7572,7 +7571,7 @@ components:
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
         max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
-        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, including the outboxes, new keys and larger states are refused. Earlier versions of the states get as much again."}
+        max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, new keys and larger states are refused. Earlier versions of the states get as much again."}
     StoredPace:
       type: "object"
       nullable: true
@@ -7722,9 +7721,7 @@ components:
         from_reply: {"type": "boolean", "nullable": true, "description": "The child stores its state with its replies, so it loses nothing without a hand-off."}
         index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
         archive: {"type": "string", "nullable": true, "description": "The older receipts, without their replies. A change adds to them."}
-        forgotten_s: {"type": "integer", "format": "int64", "nullable": true, "description": "The time of the newest receipt that was forgotten, in seconds since 1970."}
-        outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
-        deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
+        deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is deleted with this change."}
         changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
         operation_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last InboxOperation that was stored with it, by which a repeated one is recognised."}
     StoredStateOrNull:
@@ -7739,9 +7736,7 @@ components:
         from_reply: {"type": "boolean", "nullable": true, "description": "The child stores its state with its replies, so it loses nothing without a hand-off."}
         index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index of the last write."}
         archive: {"type": "string", "nullable": true, "description": "The older receipts, without their replies. A change adds to them."}
-        forgotten_s: {"type": "integer", "format": "int64", "nullable": true, "description": "The time of the newest receipt that was forgotten, in seconds since 1970."}
-        outbox: {"type": "string", "nullable": true, "description": "A line for each message that the child has sent, and that has yet to be delivered."}
-        deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is to be deleted when its outbox is empty."}
+        deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is deleted with this change."}
         changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
         operation_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last InboxOperation that was stored with it, by which a repeated one is recognised."}
     StoredSweep:

@@ -309,7 +309,7 @@ static const struct route rows[] = {
           .renews_certificate = true),
     ROUTE(POST, "/v1/agents/{name}/sweep", AGENT, NONE, agents_sweep),
     ROUTE_AT(HERE, POST, "/v1/agents/{name}/call", AGENT, NONE, agents_call, AWAITS_REPLY,
-             .parameters = {"from", "epoch", "to", "key", "timeout_ms", "since_s"}),
+             .parameters = {"from", "epoch", "to", "key", "timeout_ms"}),
 
     ROUTE_AT(HERE, GET, "/livez", PUBLIC, NONE, health_live),
     ROUTE_AT(HERE, GET, "/readyz", PUBLIC, NONE, health_ready, .parameters = {"noleader"}),

@@ -170,7 +170,7 @@ static void deliver(struct server_link *link, const struct link_frame *frame)
         [ADMISSION_KEY_REUSED] = FRAME_KEY_REUSED,
         [ADMISSION_BUSY] = FRAME_BUSY,
         [ADMISSION_TOO_MANY_KEYS] = FRAME_TOO_MANY_KEYS,
-        [ADMISSION_HELD] = FRAME_OUTBOX_BUSY,
+        [ADMISSION_HELD] = FRAME_HELD,
     };
     const struct server_links *links = link->links;
     struct message *message = g_new(struct message, 1);

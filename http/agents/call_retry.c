@@ -72,8 +72,7 @@ bool call_retry_may_repeat(enum frame_kind result)
 {
     /* A closed channel is usually the first sign of an exit. */
     return result == FRAME_NOT_READY || result == FRAME_NO_CHANNEL ||
-           result == FRAME_STATE_UNAVAILABLE || result == FRAME_IN_PROGRESS ||
-           result == FRAME_OUTBOX_BUSY;
+           result == FRAME_STATE_UNAVAILABLE || result == FRAME_IN_PROGRESS || result == FRAME_HELD;
 }
 
 uint64_t call_retry_due_ms(const struct call_retry *retry)

@@ -52,7 +52,6 @@ struct delivery {
     unsigned *backlog; /* in thread->backlogs; NULL: not admitted */
     struct call_retry retry;
     Brood__Verdict__Outcome start; /* of a worker, at the last attempt; otherwise PENDING */
-    uint64_t since_s;              /* see link_frame.h */
     struct json_text body;         /* owned; one line */
     struct recipient *recipients;
     size_t count, unfinished, reply_bytes;
@@ -229,7 +228,7 @@ static void retry_later(struct recipient *recipient)
 #define NOT_STORED(reason)                                                                         \
     "the child's new state was not stored, because " reason "; it continues from the stored state"
 G_STATIC_ASSERT(LIMIT_STATE_BYTES == 64 * 1024 && LIMIT_MESSAGE_BYTES == 64 * 1024);
-G_STATIC_ASSERT(LIMIT_OUTBOX_BYTES == 128 * 1024 && LIMIT_RECEIPT_S == 600);
+G_STATIC_ASSERT(LIMIT_RECEIPT_S == 600);
 
 static const struct {
     const char *status;
@@ -257,8 +256,8 @@ static const struct {
         {"error", FAULT_THROTTLED,
          "the child has had " G_STRINGIFY(
              LIMIT_CURRENT_RECEIPTS) " calls with an Idempotency-Key in the last ten minutes"},
-    [FRAME_OUTBOX_BUSY] = {"error", FAULT_THROTTLED,
-                           "too many messages that the child has sent have yet to be delivered"},
+    [FRAME_HELD] = {"error", FAULT_THROTTLED,
+                    "the child has sent messages to a recipient whose inbox is full"},
     [FRAME_REPLY_GONE] = {"error", FAULT_GONE,
                           "the call with this Idempotency-Key has already taken effect, but its "
                           "reply is no longer kept"},
@@ -266,11 +265,6 @@ static const struct {
         {"error", FAULT_GONE,
          "the call with this Idempotency-Key has failed or was interrupted after it had stored a "
          "part of its changes. That part stays in effect, so it is not repeated"},
-    [FRAME_FORGOTTEN] = {"error", FAULT_GONE,
-                         "an earlier attempt may have been delivered, and is too old to be "
-                         "recognised"},
-    [FRAME_STATE_OUTBOX_FULL] = {"error", FAULT_LIMIT,
-                                 NOT_STORED("its outbox would exceed 128 KiB")},
     [FRAME_STATE_UNKNOWN] = {"error", FAULT_UNKNOWN_OUTCOME,
                              "the child replied, but no leader has confirmed that its state or "
                              "files are stored: the call may or may not take effect"},
@@ -497,7 +491,6 @@ static void set_recipients(struct delivery *delivery, const char *const *names, 
         if (!delivery->call) message->frame.kind = FRAME_SEND;
         else message->frame.kind = from_child ? FRAME_CHILD_CALL : FRAME_CALL;
         message->frame.body = delivery->body;
-        message->frame.since_s = (uint32_t)delivery->since_s;
         memcpy(message->frame.receipt_id, receipt_id, sizeof receipt_id);
         g_strlcpy(message->frame.name, names[i], sizeof message->frame.name);
     }
@@ -632,7 +625,6 @@ static void begin(struct request *request, bool to_group, const struct message_t
     uint64_t timeout_ms = LIMIT_CALL_DEFAULT_MS;
     struct fault fault;
     if (!request_number(request, "timeout_ms", 1, LIMIT_CALL_MS, &timeout_ms)) return;
-    if (!request_number(request, "since_s", 0, UINT32_MAX, &delivery->since_s)) return;
     if (!request_flag(request, "stale", &request->stale)) return;
     if (!accept_message(delivery, &fault)) {
         response_fault(request, &fault);

@@ -11,9 +11,8 @@ enum {
     AT_ID = 10,
     AT_EPOCH = 18,
     AT_RECEIPT_SIZE = 26,
-    AT_SINCE = 27
 };
-#define HEADER_BYTES 31
+#define HEADER_BYTES 27
 G_STATIC_ASSERT(LIMIT_CHILD_NAME_SIZE <= UINT8_MAX);
 
 void link_frame_append(GString *output, const struct link_frame *frame)
@@ -23,7 +22,6 @@ void link_frame_append(GString *output, const struct link_frame *frame)
     little_endian_put(header + AT_TIMEOUT, frame->timeout_ms, 4);
     little_endian_put(header + AT_ID, frame->id, 8);
     little_endian_put(header + AT_EPOCH, frame->epoch, 8);
-    little_endian_put(header + AT_SINCE, frame->since_s, 4);
     header[AT_RECEIPT_SIZE] = (uint8_t)strlen(frame->receipt_id);
     g_string_append_len(output, (const char *)header, sizeof header);
     g_string_append(output, frame->name);
@@ -49,7 +47,6 @@ ssize_t link_frame_decode(const char *bytes, size_t size, struct link_frame *fra
                                  .id = little_endian_get(header + AT_ID, 8),
                                  .epoch = little_endian_get(header + AT_EPOCH, 8),
                                  .timeout_ms = (uint32_t)little_endian_get(header + AT_TIMEOUT, 4),
-                                 .since_s = (uint32_t)little_endian_get(header + AT_SINCE, 4),
                                  .body = {body, body_size}};
     memcpy(frame->name, name, name_size);
     memcpy(frame->receipt_id, name + name_size, receipt_size);

@@ -2,7 +2,7 @@
  *
  * A frame has a header of little-endian numbers, followed by the name, the receipt id and the body:
  *
- *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8  receipt id size:1  since_s:4
+ *     kind:1  name size:1  body size:4  timeout_ms:4  id:8  epoch:8  receipt id size:1
  *
  * The server numbers its messages. The agent responds once to each, in any order. */
 #ifndef BROOD_HTTP_SERVE_LINK_FRAME_H
@@ -37,7 +37,7 @@ enum frame_kind {
     FRAME_IN_PROGRESS,       /* an earlier call with the same Idempotency-Key has no result yet */
     FRAME_KEY_REUSED,        /* its Idempotency-Key was used with another body */
     FRAME_TOO_MANY_KEYS,     /* see LIMIT_CURRENT_RECEIPTS */
-    FRAME_OUTBOX_BUSY,       /* the child's own messages must be delivered first */
+    FRAME_HELD, /* the child's changes are waiting for room in the inbox of a recipient */
     /* Results of a message that was delivered, now or with the same Idempotency-Key before. */
     FRAME_DONE,       /* for a call, the body is the reply */
     FRAME_ERROR,      /* the body is the error that the child has replied with */
@@ -45,7 +45,6 @@ enum frame_kind {
     /* Results of a message that may have been handled, wholly or in part. */
     FRAME_PARTIAL_ERROR, /* as FRAME_ERROR, but a part of the call is stored */
     FRAME_INTERRUPTED,   /* a part of the first call is stored, and it has not succeeded */
-    FRAME_FORGOTTEN,     /* the receipts since `since_s` are no longer complete */
     FRAME_TIMEOUT,
     FRAME_ENDED,
     FRAME_TOO_LARGE, /* the reply */
@@ -55,7 +54,6 @@ enum frame_kind {
     FRAME_STATE_TOO_LARGE,
     FRAME_STATE_INVALID,
     FRAME_STATE_LIMIT,
-    FRAME_STATE_OUTBOX_FULL,
     FRAME_STATE_NO_SPACE,
     FRAME_STATE_DISCARDED,
     FRAME_KINDS
@@ -67,8 +65,7 @@ struct link_frame {
     uint32_t timeout_ms;
     char name[LIMIT_CHILD_NAME_SIZE + 1];
     char receipt_id[RECEIPT_ID_SIZE + 1]; /* of a call with an Idempotency-Key; otherwise "" */
-    uint32_t since_s;      /* with it: when the call may first have been delivered; 0: not stated */
-    struct json_text body; /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
+    struct json_text body;                /* borrowed; at most LIMIT_MESSAGE_BYTES; may be empty */
 };
 
 void link_frame_append(GString *output, const struct link_frame *frame);

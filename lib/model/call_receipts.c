@@ -199,7 +199,7 @@ static GString *sorted_records(const char *records, struct receipt_lines lines)
 }
 
 char *receipt_archive_merge(const char *archive, const char *records, struct receipt_lines lines,
-                            uint32_t since_s, uint32_t *forgotten_s)
+                            uint32_t since_s)
 {
     g_autoptr(GString) added = sorted_records(records, lines);
     g_autoptr(GString) merged = g_string_sized_new(receipt_archive_size(archive) + added->len);
@@ -209,20 +209,10 @@ char *receipt_archive_merge(const char *archive, const char *records, struct rec
     while (*kept != '\0' || *new != '\0') {
         bool takes_kept = *new == '\0' || (*kept != '\0' && compare_records(kept, new) < 0);
         const char **next = takes_kept ? &kept : &new;
-        if (is_older(*next, since)) *forgotten_s = MAX(*forgotten_s, time_of(*next));
-        else append_record(merged, *next);
+        if (!is_older(*next, since)) append_record(merged, *next);
         *next += RECEIPT_RECORD_SIZE;
     }
     return merged->len > 0 ? g_ref_string_new_len(merged->str, (gssize)merged->len) : NULL;
-}
-
-uint32_t receipt_archive_time_s(const char *archive)
-{
-    uint32_t newest_s = 0;
-    size_t size = receipt_archive_size(archive);
-    for (size_t at = 0; at < size; at += RECEIPT_RECORD_SIZE)
-        newest_s = MAX(newest_s, time_of(archive + at));
-    return newest_s;
 }
 
 size_t receipt_archive_count(const char *archive, uint32_t since_s)

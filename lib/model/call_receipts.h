@@ -70,12 +70,10 @@ struct call_receipt receipt_lines_find(struct receipt_lines lines, const char *i
 /* Whether a string from outside consists of sorted records. */
 bool receipt_archive_is_valid(const char *records);
 /* Returns a new reference to the union of `archive`, the valid `records` (which may be NULL) and
- * `lines`. It omits those from before `since_s`, and raises `*forgotten_s` to their newest time. */
+ * `lines`. It omits those from before `since_s`. */
 char *receipt_archive_merge(const char *archive, const char *records, struct receipt_lines lines,
-                            uint32_t since_s, uint32_t *forgotten_s);
+                            uint32_t since_s);
 size_t receipt_archive_size(const char *archive); /* in bytes */
-/* The time of the newest record, or 0 if there is none. Cost: O(size). */
-uint32_t receipt_archive_time_s(const char *archive);
 /* The number of records from `since_s` or later. Cost: O(size). */
 size_t receipt_archive_count(const char *archive, uint32_t since_s);
 /* The receipt of a call, which has no reply. */

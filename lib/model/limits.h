@@ -57,9 +57,7 @@
 /* Of its statuses, and again of its states, packed. Their JSON is up to three times as large. */
 #define LIMIT_REPORT_BYTES (256u * 1024)
 #define LIMIT_STATE_BYTES (64u * 1024) /* a child's stored state: each change is in the log */
-#define LIMIT_OUTBOX_BYTES                                                                         \
-    (128u * 1024)              /* the messages that it has sent, until they are delivered */
-#define LIMIT_ERROR_BYTES 8192 /* the error in a reply */
+#define LIMIT_ERROR_BYTES 8192         /* the error in a reply */
 /* An inbox (inbox_size), from which the clients of its senders wait, and from which their commits
  * do. */
 #define LIMIT_INBOX_BUSY_BYTES (128u * 1024)

@@ -35,11 +35,6 @@ const char *stored_state_text(const struct stored_state *stored)
     return stored != NULL && stored->text_size > 0 ? stored->data : NULL;
 }
 
-const char *stored_state_outbox(const struct stored_state *stored)
-{
-    return stored != NULL ? stored->data + stored->text_size + stored->receipts_size + 2 : "";
-}
-
 bool stored_state_data_equal(const struct stored_state *one, const struct stored_state *other)
 {
     return (one != NULL ? one->alarm_at_ms : 0) == (other != NULL ? other->alarm_at_ms : 0) &&
@@ -53,10 +48,7 @@ uint64_t stored_state_text_index(const struct stored_state *stored)
 
 uint64_t stored_state_due_ms(const struct stored_state *stored)
 {
-    if (stored == NULL) return 0;
-    if (stored->outbox_size == 0) return stored->alarm_at_ms;
-    uint64_t sent_ms = MAX(g_ascii_strtoull(stored_state_outbox(stored), NULL, 10), 1);
-    return stored->alarm_at_ms != 0 ? MIN(stored->alarm_at_ms, sent_ms) : sent_ms;
+    return stored != NULL ? stored->alarm_at_ms : 0;
 }
 
 bool stored_state_has_data(const struct stored_state *stored)
@@ -66,7 +58,7 @@ bool stored_state_has_data(const struct stored_state *stored)
 
 size_t stored_state_size(const struct stored_state *stored)
 {
-    return stored != NULL ? (size_t)stored->text_size + stored->outbox_size : 0;
+    return stored != NULL ? stored->text_size : 0;
 }
 
 /* ------------------------------------------------------------------ receipts */
@@ -108,18 +100,9 @@ static bool check_receipts(const Brood__StoredState *change, struct fault *fault
     return fault_set(fault, FAULT_INVALID, "", "the receipts of the state are invalid");
 }
 
-static bool check_outbox(const char *outbox, struct fault *fault)
-{
-    if (outbox == NULL || outbox[0] == '\0') return true;
-    size_t size = strlen(outbox);
-    if (size <= LIMIT_OUTBOX_BYTES && outbox[size - 1] == '\n' && g_utf8_validate(outbox, -1, NULL))
-        return true;
-    return fault_set(fault, FAULT_INVALID, "", "the outbox of the state is invalid");
-}
-
 bool stored_state_check(const Brood__StoredState *change, struct fault *fault)
 {
-    if (!check_receipts(change, fault) || !check_outbox(change->outbox, fault)) return false;
+    if (!check_receipts(change, fault)) return false;
     if (change->text == NULL) return true;
     size_t size = strlen(change->text);
     if (size > LIMIT_STATE_BYTES)
@@ -137,7 +120,6 @@ struct merged_receipts {
     struct receipt_lines first, second;
     GString *copy; /* that `first` refers to, or NULL */
     char *archive;
-    uint32_t forgotten_s;
 };
 
 /* The usual change only appends, and so copies nothing here. */
@@ -158,8 +140,7 @@ static void apply_retention(struct merged_receipts *receipts, const char *added_
         uint32_t newest_s = archives ? receipt_lines_time_s(lines) : 0;
         g_autoptr(GRefString) former = receipts->archive;
         receipts->archive = receipt_archive_merge(former, added_records, old,
-                                                  newest_s - MIN(newest_s, LIMIT_RECEIPT_S),
-                                                  &receipts->forgotten_s);
+                                                  newest_s - MIN(newest_s, LIMIT_RECEIPT_S));
     }
     receipts->copy = g_string_sized_new(lines.size);
     receipt_lines_copy(lines, retention->reply_bytes, receipts->copy);
@@ -175,8 +156,7 @@ static struct merged_receipts merge_receipts(const struct stored_state *old,
     struct merged_receipts receipts = {
         .first = recent_receipts(old),
         .second = receipt_lines_of(change->receipts),
-        .archive = before.archive != NULL ? g_ref_string_acquire(before.archive) : NULL,
-        .forgotten_s = MAX(before.forgotten_s, change->forgotten_s)};
+        .archive = before.archive != NULL ? g_ref_string_acquire(before.archive) : NULL};
     uint64_t new_count = MAX(before.receipt_total, change->receipt_total) - before.receipt_total;
     if (receipts.second.count > new_count) /* an earlier attempt has stored the others */
         receipt_lines_take(&receipts.second, receipts.second.count - new_count);
@@ -184,26 +164,21 @@ static struct merged_receipts merge_receipts(const struct stored_state *old,
     return receipts;
 }
 
-static struct stored_state *allocate(const char *text, const struct merged_receipts *receipts,
-                                     const char *outbox)
+static struct stored_state *allocate(const char *text, const struct merged_receipts *receipts)
 {
-    size_t text_size = strlen(text), outbox_size = strlen(outbox);
+    size_t text_size = strlen(text);
     size_t receipts_size = receipts->first.size + receipts->second.size;
-    struct stored_state *stored =
-        g_malloc(sizeof *stored + text_size + receipts_size + outbox_size + 3);
+    struct stored_state *stored = g_malloc(sizeof *stored + text_size + receipts_size + 2);
     *stored = (struct stored_state){.text_size = (uint32_t)text_size,
                                     .receipts_size = (uint32_t)receipts_size,
-                                    .outbox_size = (uint32_t)outbox_size,
                                     .receipt_count =
                                         (uint16_t)(receipts->first.count + receipts->second.count),
-                                    .forgotten_s = receipts->forgotten_s,
                                     .archive = receipts->archive};
     g_atomic_ref_count_init(&stored->references);
     char *end = mempcpy(stored->data, text, text_size + 1);
     end = mempcpy(end, receipts->first.text, receipts->first.size);
     end = mempcpy(end, receipts->second.text, receipts->second.size);
     *end = '\0';
-    memcpy(end + 1, outbox, outbox_size + 1);
     return stored;
 }
 
@@ -213,18 +188,14 @@ static struct stored_state *apply(const struct stored_state *old, const Brood__S
     Brood__StoredState before = stored_state_message(old);
     struct merged_receipts receipts = merge_receipts(old, change, retention);
     const char *text = change->text != NULL ? change->text : before.text;
-    const char *outbox = change->outbox != NULL ? change->outbox : before.outbox;
-    struct stored_state *next =
-        allocate(text != NULL ? text : "", &receipts, outbox != NULL ? outbox : "");
+    struct stored_state *next = allocate(text != NULL ? text : "", &receipts);
     if (receipts.copy != NULL) g_string_free(receipts.copy, TRUE);
     next->receipt_total = MAX(before.receipt_total, change->receipt_total);
     next->operation_total = MAX(before.operation_total, change->operation_total);
-    next->has_outbox = outbox != NULL;
     next->has_alarm_at = change->has_alarm_at || before.has_alarm_at;
     next->alarm_at_ms = change->has_alarm_at ? change->alarm_at : before.alarm_at;
     next->from_reply = change->has_from_reply ? change->from_reply : before.from_reply;
-    next->has_deletes_key = change->has_deletes_key || before.has_deletes_key;
-    next->deletes_key = change->has_deletes_key ? change->deletes_key : before.deletes_key;
+    next->deletes_key = change->deletes_key || before.deletes_key;
     next->changed_at_ms = change->has_changed_at ? change->changed_at : before.changed_at;
     next->index = change->has_index ? change->index : before.index;
     return next;
@@ -256,14 +227,12 @@ Brood__StoredState stored_state_message(const struct stored_state *stored)
     message.text = (char *)stored_state_text(stored);
     if (stored->receipt_count > 0) message.receipts = (char *)recent_receipts(stored).text;
     message.archive = stored->archive;
-    if (stored->has_outbox) message.outbox = (char *)stored_state_outbox(stored);
     if (stored->receipt_total != 0) MESSAGE_SET(&message, receipt_total, stored->receipt_total);
     if (stored->operation_total != 0)
         MESSAGE_SET(&message, operation_total, stored->operation_total);
-    if (stored->forgotten_s != 0) MESSAGE_SET(&message, forgotten_s, stored->forgotten_s);
     if (stored->has_alarm_at) MESSAGE_SET(&message, alarm_at, stored->alarm_at_ms);
     if (stored->from_reply) MESSAGE_SET(&message, from_reply, true);
-    if (stored->has_deletes_key) MESSAGE_SET(&message, deletes_key, stored->deletes_key);
+    if (stored->deletes_key) MESSAGE_SET(&message, deletes_key, true);
     if (stored->changed_at_ms != 0) MESSAGE_SET(&message, changed_at, stored->changed_at_ms);
     if (stored->index != 0) MESSAGE_SET(&message, index, stored->index);
     return message;
@@ -276,34 +245,27 @@ struct stored_state *stored_state_with_text(const struct stored_state *stored, c
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     change.text = (char *)text;
     MESSAGE_SET(&change, index, index);
-    if (stored != NULL && stored->deletes_key) MESSAGE_SET(&change, deletes_key, false);
     return stored_state_apply(stored, &change);
 }
 
 /* The receipts move to the archive, so that the numbers of later ones can begin at 1 again. */
 struct stored_state *stored_state_without_data(const struct stored_state *stored)
 {
-    if (stored == NULL || (stored_state_receipt_bytes(stored) == 0 && stored->forgotten_s == 0))
-        return NULL;
+    if (stored_state_receipt_bytes(stored) == 0) return NULL;
     struct merged_receipts receipts = {.first = receipt_lines_of(""),
-                                       .second = receipt_lines_of(""),
-                                       .forgotten_s = stored->forgotten_s};
+                                       .second = receipt_lines_of("")};
     uint32_t newest_s = receipt_lines_time_s(recent_receipts(stored));
     if (stored->receipt_count > 0)
-        receipts.archive =
-            receipt_archive_merge(stored->archive, NULL, recent_receipts(stored),
-                                  newest_s - MIN(newest_s, LIMIT_RECEIPT_S), &receipts.forgotten_s);
+        receipts.archive = receipt_archive_merge(stored->archive, NULL, recent_receipts(stored),
+                                                 newest_s - MIN(newest_s, LIMIT_RECEIPT_S));
     else if (stored->archive != NULL) receipts.archive = g_ref_string_acquire(stored->archive);
-    return allocate("", &receipts, "");
+    return allocate("", &receipts);
 }
 
 struct stored_state *stored_state_without_receipts(const struct stored_state *stored)
 {
     if (stored_state_receipt_bytes(stored) == 0) return stored_state_ref(stored);
     Brood__StoredState message = stored_state_message(stored);
-    uint32_t newest_s =
-        MAX(receipt_lines_time_s(recent_receipts(stored)), receipt_archive_time_s(stored->archive));
-    MESSAGE_SET(&message, forgotten_s, MAX(stored->forgotten_s, newest_s));
     message.receipts = message.archive = NULL;
     return stored_state_apply(NULL, &message);
 }

@@ -1,10 +1,6 @@
-/* stored_state.h — what the cluster stores for a child with a channel: its state, its alarm, its
- * outbox, and the receipts of its idempotent calls (docs/reference/state.md). Servers and agents
- * apply changes with the same function. Pure; any thread.
- *
- * The outbox has a line for each message that the child has sent, until that is delivered. The line
- * begins with the decimal time of sending, in ms since 1970; only agent/messages/decide/outbox.h
- * reads the rest. */
+/* stored_state.h — what the cluster stores for a child with a channel: its state, its alarm,
+ * and the receipts of its idempotent calls (docs/reference/state.md). Servers and agents
+ * apply changes with the same function. Pure; any thread. */
 #ifndef BROOD_MODEL_STORED_STATE_H
 #define BROOD_MODEL_STORED_STATE_H
 
@@ -17,13 +13,10 @@
  * The message StoredState describes the fields. */
 struct stored_state {
     gatomicrefcount references;
-    uint32_t text_size, receipts_size, outbox_size; /* in bytes, without the terminators */
-    uint32_t forgotten_s;
+    uint32_t text_size, receipts_size; /* in bytes, without the terminators */
     uint16_t receipt_count;
     bool has_alarm_at : 1; /* the alarm has been set or cancelled */
-    bool has_outbox : 1;   /* likewise, the outbox has been filled or emptied */
     bool from_reply : 1;
-    bool has_deletes_key : 1;
     bool deletes_key : 1;
     uint64_t alarm_at_ms; /* since 1970; 0: no alarm */
     uint64_t changed_at_ms;
@@ -31,7 +24,7 @@ struct stored_state {
     uint64_t operation_total;
     uint64_t index;
     char *archive; /* see call_receipts.h */
-    char data[];   /* the text, the recent receipts and the outbox, each zero-terminated */
+    char data[];   /* the text and the recent receipts, each zero-terminated */
 };
 struct stored_state *stored_state_ref(const struct stored_state *stored);
 void stored_state_unref(struct stored_state *stored);
@@ -40,18 +33,15 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(stored_state_scope, stored_state_unref)
 
 /* The child's state as one line of JSON, borrowed; NULL if it has none. */
 const char *stored_state_text(const struct stored_state *stored);
-/* Its outbox, borrowed; "" if it is empty. */
-const char *stored_state_outbox(const struct stored_state *stored);
-/* Whether it has a text, an alarm or a message. */
+/* Whether it has a text or an alarm. */
 bool stored_state_has_data(const struct stored_state *stored);
 /* Whether both have the same text and alarm. */
 bool stored_state_data_equal(const struct stored_state *one, const struct stored_state *other);
 /* The index that conditional requests refer to: that of the last write, or 0 without a text. */
 uint64_t stored_state_text_index(const struct stored_state *stored);
-/* Since when, or from when on, the child must be awake for its alarm or its outbox, in ms since
- * 1970; 0: it has neither. */
+/* When its alarm is due, in ms since 1970; 0: it has none. */
 uint64_t stored_state_due_ms(const struct stored_state *stored);
-/* The bytes that count towards on_demand.max_state_bytes: the text and the outbox. */
+/* The bytes that count towards on_demand.max_state_bytes: those of the text. */
 size_t stored_state_size(const struct stored_state *stored);
 /* The bytes of all receipts. */
 size_t stored_state_receipt_bytes(const struct stored_state *stored);
@@ -78,7 +68,7 @@ Brood__StoredState stored_state_message(const struct stored_state *stored);
 struct stored_state *stored_state_with_text(const struct stored_state *stored, const char *text,
                                             uint64_t index);
 /* Returns a new reference to what outlasts a deletion of the state: its receipts, without their
- * replies, so that no repeated call takes effect again. NULL if it has never had any. */
+ * replies, so that no repeated call takes effect again. NULL if it has none. */
 struct stored_state *stored_state_without_data(const struct stored_state *stored);
 /* Returns a new reference to the same state without its receipts. */
 struct stored_state *stored_state_without_receipts(const struct stored_state *stored);

@@ -366,26 +366,10 @@ static void unassign_drained(struct state *state, const struct child_record *chi
                     BROOD__NODE_STATE__NODE_DRAINING, -1, text);
 }
 
-/* Nothing wakes a child that is not a worker for its outbox, so its work is not done. */
-static bool leaves_messages(const struct child_record *child, const Brood__ChildStatus *status)
-{
-    return status != NULL && status->state == BROOD__CHILD_STATE__COMPLETED && !child->is_worker &&
-           stored_state_outbox(child->stored)[0] != '\0';
-}
-
 void child_unassign(struct state *state, const struct child_record *child, enum unassign_reason why,
                     const Brood__ChildStatus *status)
 {
     g_assert(child->node != NULL && (why == UNASSIGN_ENDED) == (status != NULL));
-    Brood__ChildStatus failed;
-    if (leaves_messages(child, status)) {
-        failed = *status;
-        failed.state = BROOD__CHILD_STATE__FAILED;
-        failed.failure = BROOD__CHILD_STATUS__FAILURE__CRASH;
-        failed.reason =
-            (char *)"it has exited with messages in its outbox, which wait until it runs again";
-        status = &failed;
-    }
     struct consequence consequence = {.limit = RESTARTS_KEPT};
     uint32_t failed_exits;
     bool was_killed = record_outcomes(state, child, status);

@@ -69,10 +69,8 @@ struct stored_state *child_replaced_state(const struct state *state,
     Brood__StoredState change = BROOD__STORED_STATE__INIT;
     change.text = (char *)text;
     if (alarm_at_ms != 0) MESSAGE_SET(&change, alarm_at, alarm_at_ms);
-    if (stored_state_outbox(stored)[0] != '\0') change.outbox = present.outbox;
     g_autoptr(stored_state_scope) receipts = stored_state_without_data(stored);
-    if (change.text == NULL && !change.has_alarm_at && change.outbox == NULL)
-        return g_steal_pointer(&receipts);
+    if (change.text == NULL && !change.has_alarm_at) return g_steal_pointer(&receipts);
     MESSAGE_SET(&change, from_reply, present.from_reply);
     MESSAGE_SET(&change, index, state->index);
     return stored_state_apply(receipts, &change);

@@ -26,7 +26,7 @@ bool restore_refuse_unheld(const struct child_record *child, struct fault *fault
 
 /* What becomes of `stored` when a request gives it this valid text, which may be NULL, and this
  * alarm; for stored_state_unref. Calls and messages are not taken back: the receipts stay, so that
- * none takes effect twice, but lose their replies, which are no longer true. The outbox stays. */
+ * none takes effect twice, but lose their replies, which are no longer true. */
 struct stored_state *child_replaced_state(const struct state *state,
                                           const struct stored_state *stored, const char *text,
                                           uint64_t alarm_at_ms);

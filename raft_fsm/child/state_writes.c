@@ -177,6 +177,7 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
     }
     MESSAGE_SET(&change, index, state->index);
     change.has_changed_at = false;
+    change.deletes_key &= child->is_worker && !child->removing; /* it may be brought back */
     /* The hand-off has brought a state that no reply had stored. */
     if (request->handoff && !change.from_reply) MESSAGE_SET(&change, from_reply, false);
     g_autoptr(stored_state_scope) stored =
@@ -203,23 +204,9 @@ static Brood__StateResponse__Refusal apply_change(struct state *state,
     return refusal;
 }
 
-static void record_send_error(struct state *state, const struct child_record *child,
-                              const char *error)
-{
-    g_autofree char *begun = g_strndup(error, LIMIT_TEXT_BYTES / 2);
-    g_autofree char *text = g_utf8_make_valid(begun, -1);
-    struct child_record *next = child_copy(child);
-    child_record_incident(state, next, text);
-    state_record_child(state, next, "send_failed", text);
-    child_store(state, next, NULL);
-}
-
-/* The deletion waits for the outbox, which would be deleted too. */
 static void delete_if_requested(struct state *state, const struct child_record *child)
 {
-    const struct stored_state *stored = child->stored;
-    if (!child->is_worker || child->removing || !stored->deletes_key || stored->outbox_size > 0)
-        return;
+    if (!child->stored->deletes_key || child->removing) return;
     struct child_record *next = child_copy(child);
     child_post_inbox(state, next, INBOX_FORWARD);
     state_load_child(state, next);
@@ -245,8 +232,6 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
     if (is_holder && request->change != NULL)
         refusal = apply_change(state, child, request, report->disk_is_low);
     bool has_stored = is_holder && request->change != NULL && refusal == REFUSAL(NONE);
-    if (is_holder && request->send_error != NULL)
-        record_send_error(state, state_child(state, request->name), request->send_error);
 
     /* After a refusal, the agent cannot know whether an earlier attempt was applied. */
     bool returns_state =

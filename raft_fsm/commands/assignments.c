@@ -109,8 +109,7 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     EACH_REPEATED (const Brood__StateRequest, request, command->report, states) {
         g_ptr_array_add(result->states, state_request_apply(state, command, request));
         letters_deliver(state); /* they count for the limits of the next request */
-        result->changed |=
-            request->change != NULL || request->has_served || request->send_error != NULL;
+        result->changed |= request->change != NULL || request->has_served;
     }
     EACH_REPEATED (const Brood__ChildStatus, status, command->report, children)
         result->changed |= child_apply_status(state, command->node, status);

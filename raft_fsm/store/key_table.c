@@ -294,19 +294,10 @@ void key_table_remove(struct key_table *table, const struct key_record *key)
 
 /* ------------------------------------------------------------- deleted keys */
 
-static void note_forgotten(struct key_table *table, const struct stored_state *stored)
-{
-    g_autoptr(stored_state_scope) rest = stored_state_without_receipts(stored);
-    if (rest != NULL) table->head->forgotten_s = MAX(table->head->forgotten_s, rest->forgotten_s);
-}
-
 void key_table_keep_receipts(struct key_table *table, const char *name,
                              const struct stored_state *stored, uint64_t steady_ms)
 {
-    if (stored_state_receipt_bytes(stored) == 0) {
-        note_forgotten(table, stored);
-        return;
-    }
+    if (stored_state_receipt_bytes(stored) == 0) return;
     struct key_record *key = key_record_new(name);
     key->is_deleted = true;
     key->used_ms = steady_ms;
@@ -317,15 +308,10 @@ void key_table_keep_receipts(struct key_table *table, const char *name,
 struct stored_state *key_table_take_receipts(struct key_table *table, const char *name)
 {
     const struct key_record *deleted = key_of_name(name_set_get(table->deleted, name));
-    if (deleted != NULL) {
-        struct stored_state *stored = stored_state_ref(deleted->stored);
-        key_table_remove(table, deleted);
-        return stored;
-    }
-    if (table->head->forgotten_s == 0) return NULL;
-    Brood__StoredState forgotten = BROOD__STORED_STATE__INIT;
-    MESSAGE_SET(&forgotten, forgotten_s, table->head->forgotten_s);
-    return stored_state_apply(NULL, &forgotten);
+    if (deleted == NULL) return NULL;
+    struct stored_state *stored = stored_state_ref(deleted->stored);
+    key_table_remove(table, deleted);
+    return stored;
 }
 
 const struct key_record *key_table_first_deleted(const struct key_table *table)
@@ -336,7 +322,5 @@ const struct key_record *key_table_first_deleted(const struct key_table *table)
 
 void key_table_forget_first_deleted(struct key_table *table)
 {
-    const struct key_record *deleted = key_table_first_deleted(table);
-    note_forgotten(table, deleted->stored);
-    key_table_remove(table, deleted);
+    key_table_remove(table, key_table_first_deleted(table));
 }

@@ -73,7 +73,7 @@ void key_table_keep_receipts(struct key_table *table, const char *name,
 struct stored_state *key_table_take_receipts(struct key_table *table, const char *name);
 /* The record of the earliest deletion, borrowed; or NULL. */
 const struct key_record *key_table_first_deleted(const struct key_table *table);
-/* Removes that record. New keys then refuse the messages that it might have recognised. */
+/* Removes that record. */
 void key_table_forget_first_deleted(struct key_table *table);
 
 #endif

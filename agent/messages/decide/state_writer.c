@@ -140,7 +140,7 @@ static bool has_alarm(const struct stored_state *stored)
 
 static bool has_deletion(const struct stored_state *stored)
 {
-    return stored->has_deletes_key;
+    return stored->deletes_key;
 }
 
 struct state_writer *state_writer_new(bool is_worker)
@@ -208,8 +208,7 @@ uint64_t state_writer_alarm_at_ms(const struct state_writer *writer)
  */
 static bool is_deleted(const struct state_writer *writer)
 {
-    const struct stored_state *newest = find_newest(writer, has_deletion);
-    return newest != NULL && newest->deletes_key;
+    return find_newest(writer, has_deletion) != NULL;
 }
 
 /* ------------------------------------------------------------------ the process */

@@ -174,7 +174,7 @@ RULES = {
     "state.strays": tree("message"),
     "state.supervisors": tree("supervisor_slot"),
     "stored_state.archive": "BYTES($, receipt_archive_size($));",
-    "stored_state.data": "BYTES($, it->text_size + it->receipts_size + it->outbox_size + 2);",
+    "stored_state.data": "BYTES($, it->text_size + it->receipts_size + 1);",
     "supervisor_slot.by_node": HASH_INDEX,
     "supervisor_slot.children": "NUMBER(name_set_count($));",
     "tokens.by_hash": HASH_INDEX,

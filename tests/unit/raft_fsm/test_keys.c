@@ -205,29 +205,6 @@ START_TEST(sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full
 }
 END_TEST
 
-static void write_outbox(const char *outbox, bool deletes_key)
-{
-    Brood__Command *write = report_state(state, name_of("a"), "7");
-    Brood__StoredState *change = write->report->report->states[0]->change;
-    change->outbox = g_strdup(outbox);
-    if (deletes_key) MESSAGE_SET(change, deletes_key, true);
-    DO(write);
-}
-
-START_TEST(a_key_that_deletes_itself_is_woken_for_its_outbox_and_then_removed)
-{
-    deploy(web_with(1, ON_DEMAND));
-    wake("a");
-    write_outbox("1-a message\n", true);
-    ck_assert(!state_child(state, name_of("a"))->removing);
-    complete(name_of("a"));
-    ck_assert_uint_ne(state_sleeper(state, name_of("a"))->wake_at_ms, 0);
-    wake("a");
-    write_outbox("", false);
-    ck_assert(state_child(state, name_of("a"))->removing);
-}
-END_TEST
-
 START_TEST(a_patch_applies_only_to_its_base)
 {
     deploy(web_with(1, ON_DEMAND));
@@ -256,7 +233,6 @@ START_TEST(a_sleeper_keeps_its_receipts_for_a_limited_time)
     change->receipts = g_strdup_printf("%0*datrue\n", RECEIPT_RECORD_SIZE - 1, 0);
     MESSAGE_SET(change, receipt_total, 1);
     change->archive = g_strnfill(RECEIPT_RECORD_SIZE, 'd');
-    MESSAGE_SET(change, forgotten_s, 5);
     DO(write);
     complete(name_of("a"));
     run_timers(START_MS + LIMIT_SLEEPER_RECEIPT_MS - 1);
@@ -304,7 +280,6 @@ START_TEST(the_receipts_of_a_deleted_key_are_kept_for_a_limited_time)
     ck_assert_uint_eq(state_key_totals(state, "web").receipt_bytes, 0);
     DO(key_request("a", false));
     ck_assert_int_eq(find_receipt("a"), RECEIPT_NONE);
-    ck_assert_uint_eq(state_child(state, name_of("a"))->stored->forgotten_s, 9);
 }
 END_TEST
 
@@ -1036,7 +1011,6 @@ Suite *suite_keys(void)
     tcase_add_test(tests, workers_that_wait_for_a_place_or_for_memory_make_their_service_crowded);
     tcase_add_test(tests, an_alarm_that_was_not_handled_is_retried_ever_later);
     tcase_add_test(tests, sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full);
-    tcase_add_test(tests, a_key_that_deletes_itself_is_woken_for_its_outbox_and_then_removed);
     tcase_add_test(tests, a_patch_applies_only_to_its_base);
     tcase_add_test(tests, a_sleeper_keeps_its_receipts_for_a_limited_time);
     tcase_add_loop_test(tests, the_receipts_of_a_deleted_key_are_kept_for_a_limited_time, 0, 2);
