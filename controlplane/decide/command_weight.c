@@ -9,6 +9,15 @@
 /* For a command whose effects are known only after it has searched for them. */
 #define UNKNOWN_WEIGHT LIMIT_COMMAND_CHILDREN
 
+/* Each message may create and wake a key. */
+static size_t weigh_report(const Brood__AgentReport *report)
+{
+    size_t weight = report->n_children;
+    EACH_REPEATED (const Brood__StateRequest, request, report, states)
+        weight += request->n_operations;
+    return weight;
+}
+
 size_t command_own_weight(const Brood__Command *command)
 {
     switch (command->kind_case) {
@@ -24,7 +33,7 @@ size_t command_own_weight(const Brood__Command *command)
     case KIND(PUT_SECRETS):
     case KIND(RESEAL_SECRETS): return UNKNOWN_WEIGHT;
     case KIND(ASSIGN): return MAX(1, command->assign->n_items);
-    case KIND(REPORT): return MAX(1, command->report->report->n_children);
+    case KIND(REPORT): return MAX(1, weigh_report(command->report->report));
     case KIND(FORGET):
         return command->forget->unused ? UNKNOWN_WEIGHT : MAX(1, command->forget->n_items);
     case KIND(ADVANCE_SCHEDULES): return MAX(1, command->advance_schedules->n_items);

@@ -148,6 +148,7 @@ static uint64_t forget_at_ms(const struct child_record *child)
     if (child->spec->rare->retain_ms < 0 || child->rare->ended_at_ms == 0 || child->node != NULL ||
         !for_good || child->rare->failed_run != 0)
         return 0;
+    if (child->inbox != NULL) return 0; /* some of its messages could not be returned */
     return child->rare->ended_at_ms + (uint64_t)child->spec->rare->retain_ms;
 }
 

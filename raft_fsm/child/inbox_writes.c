@@ -38,6 +38,7 @@ static void take_agents_inbox(struct inbox_write *write, const struct state *sta
 {
     if (child->rare->recovery == NULL || part->index >= state->index) return;
     inbox_take_part(write->inbox, part);
+    write->is_replaced = true;
     /* The lost history may have reached indexes at which this era has had arrivals since. */
     EACH_INBOX_MESSAGE (message, child->inbox) {
         if (message->index < state->era.index) continue;
@@ -45,7 +46,6 @@ static void take_agents_inbox(struct inbox_write *write, const struct state *sta
             inbox_find(write->inbox, message->index, message->number);
         if (found != NULL && found->arrived_at == message->arrived_at) continue;
         inbox_append(write->inbox, message, state->index, state->stamp_ms);
-        write->has_arrivals = true;
     }
 }
 
@@ -154,8 +154,9 @@ void inbox_write_apply(struct inbox_write *write, struct state *state, struct ch
 {
     string_set(&next->assigned->refused_by, NULL);
     if (write->inbox == NULL) return;
-    inbox_set(&next->inbox, g_steal_pointer(&write->inbox));
-    if (write->has_arrivals) next->assigned->inbox_index = state->index;
+    struct inbox *inbox = g_steal_pointer(&write->inbox);
+    if (write->is_replaced) child_change_inbox(state, next, inbox, INBOX_EDIT);
+    else inbox_set(&next->inbox, inbox);
     if (write->has_removed && next->is_worker) next->rare->inbox_moved_index = state->index;
     if (write->has_set_aside)
         state_record_child(state, next, "message_set_aside", "it has not handled a message");

@@ -12,7 +12,7 @@ bool inbox_request_check(const Brood__StateRequest *request, struct fault *fault
 struct inbox_write {
     struct inbox *inbox; /* the child's afterwards; NULL: it does not change */
     GPtrArray *letters;
-    bool has_arrivals; /* in `inbox`, of which the agent does not know */
+    bool is_replaced; /* by the agent's, which may lack what has arrived since the recovery */
     bool has_removed, has_set_aside, has_interrupted;
     char *full; /* with INBOX_FULL: the name of that recipient */
 };

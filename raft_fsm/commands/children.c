@@ -401,7 +401,8 @@ void apply_forget(struct state *state, const Brood__Forget *command, struct appl
                 continue;
             worker_retire(state, child);
         } else {
-            if (child->rare->ended_at_ms == 0 || child->node != NULL) continue;
+            if (child->rare->ended_at_ms == 0 || child->node != NULL || child->inbox != NULL)
+                continue;
             if (saved_files_has_versions(child->files))
                 state_record_child(state, child, "data_left_behind",
                                    "its retain_ms has passed, so its saved files are deleted");

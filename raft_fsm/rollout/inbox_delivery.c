@@ -47,6 +47,7 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
                          "'%s' has no workers: its count is not 'on_demand'", service_name);
     if (!check_channel(service->wanted->spec, service_name, fault)) return false;
     if (key_exists(state, name)) return true;
+    if (!key_check(key_name_key(name), fault)) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (!parameters_check_new(spec, PARAMETERS_NONE, fault)) return false;
     if (!key_check_record(state, service, key_name_key(name), fault)) {

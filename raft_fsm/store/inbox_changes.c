@@ -113,9 +113,8 @@ struct letter *letter_new_send(const struct state *state, const struct child_rec
     message.reply_address = send->reply_address;
     g_autofree char *service = send->key != NULL ? g_strdup(send->to) : key_name_service(send->to);
     struct fault fault;
-    bool is_allowed = access_callee(state, sender, service ?: send->to, service != NULL, &fault) &&
-                      (service == NULL || key_check(send->key ?: key_name_key(send->to), &fault));
-    if (!is_allowed) return letter_new(sender->name, inbox_return_new(&message, &fault));
+    if (!access_callee(state, sender, service ?: send->to, service != NULL, &fault))
+        return letter_new(sender->name, inbox_return_new(&message, &fault));
     g_autofree char *name = send->key != NULL ? key_name(send->to, send->key) : g_strdup(send->to);
     return letter_new(name, message_copy(&message.base));
 }
@@ -127,14 +126,14 @@ void state_post(struct state *state, struct letter *letter)
 
 /* ------------------------------------------------------------------ removals */
 
-static void post_interruption(struct state *state, const struct inbox *inbox,
-                              const Brood__InboxMessage *message)
+static void post_interruption(struct state *state, const Brood__InboxMessage *message)
 {
+    g_autoptr(inbox_scope) scratch = inbox_copy(NULL);
+    inbox_append(scratch, message, state->index, state->stamp_ms);
     Brood__InboxOperation crash = BROOD__INBOX_OPERATION__INIT;
     crash.kind = INBOX_OPERATION(CRASH);
-    crash.index = message->index;
-    crash.number = message->number;
-    g_autoptr(inbox_scope) scratch = inbox_copy(inbox);
+    crash.index = scratch->arrival_index;
+    crash.number = scratch->arrival_number;
     Brood__InboxMessage *result;
     inbox_apply(scratch, &crash, state->stamp_ms, &result);
     if (result != NULL) state_post(state, letter_new(message->from, result));
@@ -164,7 +163,7 @@ void state_post_inbox(struct state *state, const char *name, const struct inbox 
 {
     EACH_INBOX_MESSAGE (message, inbox) {
         if (message->kind == INBOX_KIND(RESULT)) continue;
-        if (message->state == INBOX_STATE(BEGUN)) post_interruption(state, inbox, message);
+        if (message->state == INBOX_STATE(BEGUN)) post_interruption(state, message);
         else post_unhandled(state, name, message, fate);
     }
 }
