@@ -51,6 +51,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/status.c \
 	cli/commands/tls.c \
 	cli/commands/top.c \
+	cli/commands/inboxes.c \
 	cli/commands/states.c \
 	cli/commands/workers.c cli/commands/workers.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \

@@ -53,6 +53,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/problem_codes.h \
 	controlplane/decide/problem_list.c controlplane/decide/problem_list.h \
 	controlplane/decide/problems.c controlplane/decide/problems.h \
+	controlplane/decide/inbox_problems.c controlplane/decide/inbox_problems.h \
 	controlplane/decide/worker_problems.c controlplane/decide/worker_problems.h \
 	controlplane/decide/rebalance.c controlplane/decide/rebalance.h \
 	controlplane/decide/rebalance_moves.c \

@@ -1330,6 +1330,57 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/inbox:
+    get:
+      operationId: listInbox
+      tags: ["children"]
+      summary: "List the messages that a child, a key or a service has yet to handle"
+      description: "Requires the right `operate`, because it shows their bodies. It wakes no key."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "A child, SERVICE/KEY, or a service", "schema": {"type": "string"}, "example": "room/hall"}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
+        - {"$ref": "#/components/parameters/stale"}
+        - {"$ref": "#/components/parameters/min_index"}
+        - {"$ref": "#/components/parameters/wait_ms"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "Sorted by `name`, and then by arrival"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/InboxItemList"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/children/{name}/inbox/{action}:
+    post:
+      operationId: changeInbox
+      tags: ["children"]
+      summary: "Retry or drop messages"
+      description: "`retry` repeats a message that is set aside or failing. `drop` returns a message to its sender as undelivered, or deletes one that has already come back (docs/reference/state.md). One request covers at most 256 children of a service. 409 if the message is in no state for that."
+      x-try-query: "id=all"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "description": "A child, SERVICE/KEY, or a service", "schema": {"type": "string"}, "example": "room/hall"}
+        - {"name": "action", "in": "path", "required": true, "schema": {"type": "string", "enum": ["retry", "drop"]}, "example": "retry"}
+        - {"name": "id", "in": "query", "required": true, "description": "The `id` of a message of that child or key. `all` drops all that are set aside, or retries these and those that are failing", "schema": {"type": "string"}, "example": "all"}
+        - {"name": "cursor", "in": "query", "description": "For a service: the `next_cursor` of the previous response", "schema": {"type": "string"}}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+      responses:
+        "200":
+          description: "The change is committed. The handlers may not have run yet"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/InboxChange"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404": {"$ref": "#/components/responses/NotFound"}
+        "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/files:
     get:
       operationId: getChildFiles
@@ -1362,7 +1413,7 @@ paths:
       operationId: putChildFiles
       tags: ["children"]
       summary: "Replace the saved files, the stored state and the alarm of a child"
-      description: "Makes the archive in the body, or the data of the child `from`, the newest version. The entry `.brood-state.json` becomes the stored state and the alarm; an archive without it leaves the child with neither. The receipts and the outbox of the child stay. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
+      description: "Makes the archive in the body, or the data of the child `from`, the newest version. The entry `.brood-state.json` becomes the stored state and the alarm; an archive without it leaves the child with neither. The receipts and the inbox of the child stay. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
       x-try-query: "from=room/archive&replace"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
@@ -1747,39 +1798,6 @@ paths:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/force"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      requestBody:
-        required: false
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/PaceRequest"}
-            example: {"pace": {"max_parallel": 2, "stable_ms": 0}}
-      responses:
-        "200":
-          description: "The workloads"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/WorkloadsResponse"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
-        default: {"$ref": "#/components/responses/Other"}
-
-  /v1/applications/{name}/reload:
-    post:
-      operationId: reloadApplication
-      tags: ["applications"]
-      summary: "Reload the workloads of an application"
-      description: "One rollout reloads them, dependencies first. Jobs, stopped workloads and those without `reload` are skipped."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
-        - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/dry_run"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -3922,26 +3940,6 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/machines/{name}:
-    get:
-      operationId: getMachine
-      tags: ["cluster"]
-      summary: "Show a machine"
-      description: "A machine is the server, the node and the credentials that share a name."
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "n1"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-      responses:
-        "200":
-          description: "The machine"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/ClusterMachine"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        default: {"$ref": "#/components/responses/Other"}
     delete:
       operationId: removeMachine
       tags: ["cluster"]
@@ -5822,6 +5820,13 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    InboxChange:
+      type: "object"
+      description: "The outcome of retrying or dropping messages."
+      required: ["count", "next_cursor"]
+      properties:
+        count: {"type": "integer", "format": "int64", "description": "The messages that were retried or dropped."}
+        next_cursor: {"type": "string", "nullable": true, "description": "Repeat the request with this `cursor` to continue with further children of the service. Null after the last one."}
     InboxCounts:
       type: "object"
       nullable: true
@@ -5830,6 +5835,31 @@ components:
       properties:
         waiting: {"type": "integer", "format": "int64", "description": "Includes those that are being handled, and those that are repeated after a failure."}
         set_aside: {"type": "integer", "format": "int64"}
+    InboxItem:
+      type: "object"
+      description: "A message that a child has yet to handle."
+      required: ["name", "id", "kind", "state", "from", "to", "key", "arrived_at", "failures", "crashes", "retry_at", "last_error"]
+      properties:
+        name: {"type": "string", "description": "The child, or SERVICE/KEY, whose inbox has it."}
+        id: {"type": "string", "description": "Unique within that inbox.", "example": "5120-1"}
+        kind: {"type": "string", "enum": ["message", "call", "result", "undelivered"], "description": "`result` is the reply to a call of this child, and `undelivered` is a message or call of its own that has come back."}
+        state: {"type": "string", "enum": ["waiting", "begun", "set_aside"], "description": "`begun` means that its handler has committed a part of its work."}
+        from: {"type": "string", "nullable": true, "description": "The sender of a `message` or a `call`."}
+        to: {"type": "string", "nullable": true, "description": "The recipient, as the sender has named it; null for a `result`."}
+        key: {"type": "string", "nullable": true}
+        arrived_at: {"type": "string", "format": "date-time"}
+        failures: {"type": "integer", "format": "int64", "description": "How often its handler has failed, since it arrived or was retried."}
+        crashes: {"type": "integer", "format": "int64", "description": "How often a process has ended while handling it, likewise."}
+        retry_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it is repeated after a failure."}
+        last_error: {"type": "string", "nullable": true}
+        body: {}
+        failure: {"description": "Why it has come back, as in the line `undelivered` (docs/reference/channel.md)."}
+    InboxItemList:
+      type: "object"
+      required: ["items", "next_cursor"]
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/InboxItem"}}
+        next_cursor: {"type": "string", "nullable": true}
     InboxMessage:
       type: "object"
       description: "Something that a child has yet to handle."

@@ -56,6 +56,7 @@ http_libhttp_a_SOURCES = \
 	http/api/services.c \
 	http/api/session.c \
 	http/api/snapshot.c \
+	http/api/inboxes.c \
 	http/api/states.c \
 	http/api/supervisors.c \
 	http/api/targets.c \

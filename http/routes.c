@@ -97,6 +97,9 @@ static const struct route rows[] = {
     ROUTE(GET, CHILD "/state", OPERATE, CHILD, states_get, .parameters = {MIN_INDEX}),
     ROUTE(PUT, CHILD "/state", OPERATE, CHILD, states_put, .parameters = {"timeout_ms"}),
     ROUTE(DELETE, CHILD "/state", OPERATE, CHILD, states_delete, .parameters = {"timeout_ms"}),
+    ROUTE(GET, CHILD "/inbox", OPERATE, CHILD, inboxes_list, .parameters = {MIN_INDEX, PAGES}),
+    ROUTE(POST, CHILD "/inbox/{action}", OPERATE, CHILD, inboxes_act,
+          .parameters = {"id", "cursor"}),
     ROUTE(GET, CHILD "/files", OPERATE, CHILD, files_get, .cannot_forward = true,
           .parameters = {"version"}),
     ROUTE(PUT, CHILD "/files", DEPLOY, CHILD, files_put, .receive = files_receive,
@@ -176,8 +179,6 @@ static const struct route rows[] = {
           INTERRUPTS(STOPPED)),
     ROUTE(POST, "/v1/applications/{name}/restart", OPERATE, EACH, ON_APPLICATION(RESTART),
           INTERRUPTS(DEPLOYED)),
-    ROUTE(POST, "/v1/applications/{name}/reload", OPERATE, EACH, ON_APPLICATION(RELOAD),
-          .goal = GOAL_DEPLOYED, .parameters = {WAIT, "abort_release"}),
     ROUTE(DELETE, "/v1/applications/{name}", DEPLOY, EACH, ON_APPLICATION(REMOVE),
           INTERRUPTS(REMOVED)),
     ROUTE(POST, "/v1/workloads", OPERATE, EACH, workloads_act, .goal = GOAL_RUNNING,
@@ -222,7 +223,6 @@ static const struct route rows[] = {
     ROUTE(DELETE, NODE "/data/{child}", ADMIN, ALL, data_delete, .parameters = {"force"}),
 
     ROUTE(GET, "/v1/machines", READ, ALL, machines_list, .parameters = {PAGES}),
-    ROUTE(GET, "/v1/machines/{name}", READ, ALL, machines_get),
     ROUTE(DELETE, "/v1/machines/{name}", ADMIN, ALL, machines_remove, .goal = GOAL_MACHINE_REMOVED,
           .parameters = {WAIT, "force", "dead", "abandon_data"}),
 

@@ -204,11 +204,12 @@ export async function deleteKey(service, key, retentionMs) {
 // The rows for the page of a key. `worker` is a Worker of the API, or null.
 export function keyRows(worker) {
   if (!worker) return [];
-  const {url, state_bytes, slept_at, alarm_at} = worker;
+  const {url, state_bytes, slept_at, alarm_at, inbox} = worker;
   return [
     url && ['URL', element('a', {href: url, target: '_blank', rel: 'noopener', id: 'key-url'}, url)],
     state_bytes > 0 && ['Stored state', plural(state_bytes, 'byte')],
     slept_at && ['Fell asleep', timeElement(slept_at)],
     alarm_at && ['Alarm', timeElement(alarm_at)],
+    inbox && ['Inbox', `${inbox.waiting} waiting, ${inbox.set_aside} set aside`],
   ];
 }

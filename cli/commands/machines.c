@@ -40,16 +40,6 @@ const struct command machines_command = {
     .data = &(const struct listing){.path = "/v1/machines", .columns = &machine_columns},
 };
 
-const struct command machines_show_command = {
-    .name = "machine show",
-    .summary = "Show a machine",
-    .usage = "MACHINE [OPTION...]",
-    .description = "Shows a machine's server, node and credentials.",
-    .arguments = {1, 1},
-    .run = run_listing,
-    .data = &(const struct listing){.path = "/v1/machines/{}", .columns = &machine_columns},
-};
-
 void machine_print_remains(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};

@@ -396,6 +396,13 @@ static void show_usage(const Brood__ChildUsage *usage)
     show_field("storage i/o", "%s read, %s written", input, output);
 }
 
+static void show_inbox(const char *name, const Brood__InboxCounts *inbox)
+{
+    if (inbox == NULL) return;
+    show_field("inbox", "%u waiting, %u set aside; see 'brood child inbox %s'", inbox->waiting,
+               inbox->set_aside, advice_word(name).text);
+}
+
 static void show_key(const Brood__Worker *worker)
 {
     text_field("asleep since", time_text(worker->slept_at).text);
@@ -415,6 +422,7 @@ void show_child(const Brood__Child *child, const Brood__Worker *worker,
     text_field("replica of", spec->service);
     pairs_field("parameters", child->parameters, child->n_parameters);
     if (worker != NULL) show_key(worker);
+    show_inbox(spec->name, child->inbox);
     text_field("status text", child->status_text);
     const Brood__ReloadStatus *reload = child->reload;
     if (reload != NULL) {
@@ -515,6 +523,7 @@ void show_service(const Brood__Service *service)
     else
         show_field("replicas", "%u of %u are ready%s", service->ready, service->count,
                    service->per_node ? ", one per node" : "");
+    show_inbox(service->name, service->inbox);
     text_field("url", service->url);
     release_field(service->release);
     text_field("rollout", service->rollout);

@@ -31,6 +31,7 @@ size_t command_own_weight(const Brood__Command *command)
     case KIND(REMOVE_MACHINE):
     case KIND(ROLLOUT_REQUEST):
     case KIND(PUT_SECRETS):
+    case KIND(INBOX_REQUEST):
     case KIND(RESEAL_SECRETS): return UNKNOWN_WEIGHT;
     case KIND(ASSIGN): return MAX(1, command->assign->n_items);
     case KIND(REPORT): return MAX(1, weigh_report(command->report->report));

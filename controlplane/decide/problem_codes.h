@@ -42,6 +42,8 @@ ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "restored it")
 ROW(SAVE_FAILED, ERROR, CHILD, "A child's files could not be saved",
     "fix the cause, and keep its node; the node repeats the save")
+ROW(MESSAGES_SET_ASIDE, ERROR, SERVICE, "Messages are set aside, because they were not handled",
+    "brood child inbox {}")
 ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood job dismiss {}")
 ROW(JOB_OVERDUE, ERROR, CHILD, "A scheduled job is overdue",
     "brood runs {}; to end a run that hangs: brood stop {}; brood start {}")
@@ -67,11 +69,17 @@ ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
 ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at least 80 % used",
     "raise the limit, delete keys, or shorten on_demand.expire")
 ROW(WAKEUPS_OVERDUE, WARNING, SERVICE,
-    "Alarms or sent messages of an on-demand service are over ten seconds late",
-    "repair the worker or its recipient, or raise the limit that holds it up")
+    "Alarms or messages of an on-demand service are over ten seconds late",
+    "repair the worker, or raise the limit that holds it up")
+ROW(MESSAGES_FAILING, WARNING, SERVICE, "The handler of a message keeps failing",
+    "brood child inbox {}")
+ROW(MESSAGES_WAITING, WARNING, SERVICE, "Messages wait for a child that does not handle them",
+    "brood show {}")
+ROW(INBOX_FULL, WARNING, CHILD, "A sender is held back by a full inbox",
+    "repair or start the recipient")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
 ROW(CHILD_INCIDENT, WARNING, CHILD,
-    "A child has recently lost state, files or a message, or failed to sleep or stop",
+    "A child has recently lost state, files or part of its work, or failed to sleep or stop",
     "brood logs {}")
 ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared storage",
     "set 'shared: true' for the directory")

@@ -1,6 +1,7 @@
 #include "controlplane/decide/problems.h"
 
 #include "controlplane/decide/convergence.h"
+#include "controlplane/decide/inbox_problems.h"
 #include "controlplane/decide/release_data.h"
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/message.h"
@@ -355,6 +356,8 @@ static void evaluate_release_data(const struct workload *record, struct problem_
 static bool evaluate_workload(const struct workload *record, struct problem_search *search)
 {
     evaluate_release_data(record, search);
+    search->examined +=
+        inbox_problems_find(search->list, search->state, search->token, record, search->now_ms);
     bool is_single = record->wanted->count == COUNT_SINGLE;
     if (!is_single) {
         evaluate_sleepers(record, search);
@@ -584,6 +587,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
             evaluate_strays(search);
             evaluate_selected_sleeper(search);
             evaluate_saves_of_removed(search);
+            inbox_problems_find_held(search->list, state, search->token, search->now_ms);
             EACH_FAILING_NOTIFIER (record, state)
                 if (access_registered(search->token, READ, record->name, NULL))
                     problem_raise(search->list, PROBLEM_NOTIFIER_FAILING, record->name, "%s",

@@ -17,9 +17,7 @@ static char *explain_delay(const struct state *state, const struct workload *ser
     if (!key_check_wake(state, service, key_name_key(name), &fault)) return g_strdup(fault.detail);
     const struct child_record *worker = state_child(state, name);
     const struct key_record *sleeper = state_sleeper(state, name);
-    if (child_serves(worker))
-        return g_strdup(
-            "the worker has not handled the alarm, or the recipient has not taken the message");
+    if (child_serves(worker)) return g_strdup("the worker is running, but has not handled it");
     if (worker != NULL && !worker->rare->awaits_place) return g_strdup(worker_failure_text(worker));
     if (sleeper != NULL && key_failure(sleeper) != NULL) return g_strdup(key_failure(sleeper));
     bool pauses = sleeper != NULL && sleeper->wake_at_ms > date_ms;
@@ -39,8 +37,7 @@ static void find_overdue_alarm(struct problem_list *list, const struct state *st
     g_autofree char *cause =
         explain_delay(state, service, alarm.worker, state_date_of(state, now_ms));
     problem_raise(list, PROBLEM_WAKEUPS_OVERDUE, service->name,
-                  "the alarm of %s, or a message that it has sent, is overdue: %s", alarm.worker,
-                  cause);
+                  "the alarm of %s, or a message to it, is overdue: %s", alarm.worker, cause);
 }
 
 /* `near` describes the other limits that are nearly reached, and may be empty. */

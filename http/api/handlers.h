@@ -43,6 +43,9 @@ route_handler exposed_post;
 /* Returns the key of the proxies' tickets for this node, for g_free. Needs the state's lock. */
 char *exposed_ticket_key(const struct http_thread *thread, const struct state *state,
                          const struct node_record *node);
+/* inboxes.c */
+route_handler inboxes_list, inboxes_act;
+
 /* states.c */
 route_handler states_get, states_put, states_delete;
 /* restores.c */
@@ -134,7 +137,7 @@ route_handler outcome_get;
 bool outcome_needs_leader(const struct request *request);
 
 /* machines.c */
-route_handler machines_list, machines_get, machines_remove;
+route_handler machines_list, machines_remove;
 
 /* forwarded.c */
 route_handler forwarded_post;

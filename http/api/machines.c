@@ -1,4 +1,4 @@
-/* machines.c — machines: list, read, remove. */
+/* machines.c — machines: list, remove. */
 #include "raft_fsm/store/machines.h"
 #include "http/api/handlers.h"
 #include "http/api/server_removal.h"
@@ -26,17 +26,6 @@ void machines_list(struct request *request)
         list_add_message(&list, machine->name, &machine->base);
     }
     list_respond(&list);
-}
-
-void machines_get(struct request *request)
-{
-    const char *name = request->arguments[0];
-    const struct state *state = request_read_lock(request);
-    message_autofree Brood__ClusterMachine *machine = NULL;
-    if (state_has_machine(state, name)) machine = machine_render(state, name);
-    request_read_unlock(request);
-    if (machine != NULL) response_message(request, MHD_HTTP_OK, &machine->base);
-    else response_problem(request, FAULT_NOT_FOUND, "", "machine '%s' not found", name);
 }
 
 static void remove_done(struct request *request, struct apply_result *result)

@@ -266,6 +266,18 @@ static Brood__ScheduleStatus *fill_schedule(const struct child_record *child,
     return status;
 }
 
+/* Returns `counts`, or NULL if the child has no messages. */
+static Brood__InboxCounts *count_inbox(const struct child_record *child, Brood__InboxCounts *counts)
+{
+    if (child->inbox == NULL) return NULL;
+    brood__inbox_counts__init(counts);
+    EACH_INBOX_MESSAGE (message, child->inbox) {
+        if (message->state == INBOX_STATE(SET_ASIDE)) counts->set_aside += 1;
+        else counts->waiting += 1;
+    }
+    return counts;
+}
+
 /* Returns a borrowed name, or NULL if it is not known yet. `spec` is the child's newest spec. */
 static const char *effective_user(const struct child_record *child, const struct node_record *node,
                                   const Brood__ChildSpec *spec, struct arena *arena)
@@ -287,6 +299,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     Brood__ReloadStatus reload = reload_of(child);
     Brood__Binding binding;
     Brood__ScheduleStatus schedule;
+    Brood__InboxCounts inbox;
     struct arena arena;
     arena_begin(&arena);
     Brood__ChildSpec *spec = child_unpack_spec(child, child->spec, &arena.allocator);
@@ -340,6 +353,7 @@ static char *encode_child(const struct child_record *child, const struct node_re
     message.files = files;
     fill_runs(child, &message);
     message.schedule = fill_schedule(child, &schedule);
+    message.inbox = count_inbox(child, &inbox);
     char *text = encode(&message.base, NULL);
     arena_end(&arena);
     return text;
@@ -433,6 +447,8 @@ char *render_worker(const struct state *state, const struct child_record *child)
     message.state_bytes = stored_state_size(child->stored);
     if (child->stored != NULL) SET_NONZERO(&message, alarm_at, child->stored->alarm_at_ms);
     if (message.asleep) MESSAGE_SET(&message, slept_at, state_date_of(state, child->since_ms));
+    Brood__InboxCounts inbox;
+    message.inbox = count_inbox(child, &inbox);
     message.create_index = child->create_index;
     g_autofree char *url = worker_url(state, child);
     message.url = url;

@@ -182,8 +182,9 @@ void response_child(struct request *request, unsigned status, struct child_view 
     bool cached;
     char *text = (char *)render(&view, &cached);
     request->response.etag = view.child->modify_index;
-    /* A save, or a release that keeps the spec, must not fail If-Match. */
-    request->response.outruns_etag = view.child->files != NULL || child_view_outruns_record(&view);
+    /* A save, a message, or a release that keeps the spec, must not fail If-Match. */
+    request->response.outruns_etag =
+        view.child->files != NULL || view.child->inbox != NULL || child_view_outruns_record(&view);
     if (cached && !request->pretty &&
         !is_known(request)) { /* sent from the record, without a copy */
         request->response.text = text;

@@ -131,6 +131,8 @@ static const struct {
     {"/v1/services/{name}/restart", ON_WORKLOADS},
     {"/v1/services/{name}/reload", ON_WORKLOADS},
     {"/v1/services/{name}/signal", ON_WORKLOADS},
+    {"/v1/applications/{name}/reload", ON_WORKLOADS},
+    {"/v1/services/{name}/inbox", "GET /v1/children/NAME/inbox"},
 };
 
 /* Whether the target would match `pattern` if one misspelt word were corrected. */

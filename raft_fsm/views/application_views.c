@@ -6,6 +6,7 @@
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
@@ -86,6 +87,12 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
                                       shown->name, shown->on_demand ? "key" : NULL);
     const Brood__Restore *restore = state_service_restore(state, workload->name);
     if (restore != NULL) shown->restore = message_copy(&restore->base);
+    const struct workload_inboxes *inboxes = state_workload_inboxes(state, workload->name);
+    if (inboxes != NULL) {
+        shown->inbox = message_new(&brood__inbox_counts__descriptor);
+        shown->inbox->waiting = inboxes->messages - inboxes->set_aside;
+        shown->inbox->set_aside = inboxes->set_aside;
+    }
     if (shown->on_demand) shown->state = consider_sleepers(state, workload, shown->state);
     return shown;
 }

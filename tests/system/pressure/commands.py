@@ -37,6 +37,8 @@ COMMANDS = {
     "child move {name}": Form(may_be_refused=True),
     'call {name} {{"do":"nothing"}}': Form("{note}", (ROOM,)),
     'child send {name} {{"do":"nothing"}}': Form("", (ROOM,)),
+    "child inbox {name}": Form("", (ROOM,)),
+    "child inbox {name} --retry=all": Form("0 messages", (ROOM,)),
     "child state show {name}": Form("{note}", (ROOM,)),
     "child state set {name} " + EMPTY_STATE: Form("", (ROOM,), discards=True),
     "child state rm {name}": Form("", (ROOM,), discards=True),

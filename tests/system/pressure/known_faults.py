@@ -11,10 +11,7 @@ import typing
 
 from tests.system.pressure.commands import Command
 from tests.system.pressure.loads import Load
-from tests.system.pressure.operations import (
-    Launch,
-    Release,
-)
+from tests.system.pressure.operations import Launch
 from tests.system.pressure.properties import Property
 from tests.system.pressure.setting import MIB, ROOM, SITE, Setting
 
@@ -70,23 +67,6 @@ def slow_handler_never_finishes(setting, load):
     return load.action == "very_slow" and load.way != "alarm"
 
 
-@known_fault({ISOLATION, RECOVERY}, r"friend\d+ gets 50", Setting(ROOM), Load("exit", "message"))
-def one_message_takes_its_recipient_down(setting, load):
-    """A message that ends its recipient's process is repeated for ever."""
-    return load.action == "exit" and load.has_friends
-
-
-@known_fault(
-    {REFUSAL},
-    "gets (409.*its outbox would exceed|50[23])",
-    Setting(ROOM, start_s=1),
-    Load("visit", "message", clients=12, messages=15, are_asleep=True),
-)
-def burst_restarts_the_sender(setting, load):
-    """Calls that were already queued overflow the outbox, and their worker is killed."""
-    return load.way == "message" and load.clients > 1 and load.messages > 1
-
-
 @known_fault(
     {ONCE, RECOVERY, ISOLATION},
     "lacks|gets 429",
@@ -96,12 +76,6 @@ def burst_restarts_the_sender(setting, load):
 def senders_keep_their_recipients_waiting(setting, load):
     """A message needs a place for its sender, which keeps that for 30 seconds at a time."""
     return load.way == "message" and load.keys >= setting.places
-
-
-@known_fault({ONCE}, "lacks", Setting(ROOM), Release("typo", messages=40))
-def bad_release_drops_messages(setting, release):
-    """Messages whose handler fails are dropped once the outbox is half full."""
-    return release.messages > 30
 
 
 # ---------------------------------------------------------------- limits

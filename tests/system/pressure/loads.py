@@ -133,7 +133,7 @@ class Load(typing.NamedTuple):
         for response in outside:
             require(response.status == 200, Property.ISOLATION, f"a neighbour gets {response}")
         require(inside.status in served, Property.ISOLATION, f"a resident gets {inside}")
-        if self.way == "message" or self.fills_the_service(cluster.setting):  # or an outbox
+        if self.way == "message" or self.fills_the_service(cluster.setting):  # or an inbox
             served |= {REFUSED_AT_LIMIT, *[REFUSED_BY_PROGRAM, TIMED_OUT] * self.has_friends}
         if self.fills_the_service(cluster.setting):
             own = [response for response in own if not got_its_place_too_late(response)]

@@ -25,7 +25,7 @@ class Setting(typing.NamedTuple):
     max_size: int | None = None
     keep: str | None = None
     durable_responses: bool | None = None
-    # Of a room. The outboxes count towards it, and have no setting of their own.
+    # Of a room.
     max_state: int | None = None
 
     @property

@@ -1,5 +1,5 @@
 """Ordinary use at its limits, on a cluster from `brood init` in which nothing is broken: crowds,
-slow starts, handlers that run long or fail, full disks and outboxes, bad releases, and keys that
+slow starts, handlers that run long or fail, full disks and inboxes, bad releases, and keys that
 sleep. properties.py says what must hold. tests/README.md says how to extend it."""
 
 import random
@@ -37,6 +37,12 @@ EXAMPLES = {
     "crowd_of_slow_sites": (Setting(SITE, max_running=3, start_s=0.5), Load("visit", keys=12)),
     "messages_to_sleepers": (Setting(ROOM, max_running=3), Load("slow", "message", keys=2)),
     "failing_alarms": (Setting(ROOM, max_running=3), Load("fail", "alarm", keys=3)),
+    "poison_message": (Setting(ROOM), Load("exit", "message")),
+    "burst_of_messages": (
+        Setting(ROOM, start_s=1),
+        Load("visit", "message", clients=12, messages=15, are_asleep=True),
+    ),
+    "messages_to_a_bad_release": (Setting(ROOM), operations.Release("typo", messages=40)),
     "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),
     "sparse_file": (
         Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),

@@ -6,7 +6,7 @@ EXCUSES = {
         agent status, artifact ls, artifact show, child state show,
         cluster show, cluster snapshot show, complete, context ls, context show,
         diff, events, export, history, job ls, job next, job runs, logs, ls,
-        machine ls, machine show, name group ls, name group show, name ls, name show, node data ls,
+        machine ls, name group ls, name group show, name ls, name show, node data ls,
         node ls, node show, ps, rollout ls, rollout show, rollout watch, secret ls, server check,
         show, status, token ls, token show, top""",
     "it changes only local files": """

@@ -274,7 +274,7 @@ static Brood__Command *random_key_request(const struct draw *draw)
 static Brood__Command *random_inbox_request(const struct draw *draw)
 {
     Brood__Command *command = message_new(&brood__command__descriptor);
-    command->kind_case = KIND(INBOX_REQUEST);
+    command->kind_case = BROOD__COMMAND__KIND_INBOX_REQUEST;
     command->inbox_request = message_new(&brood__inbox_request__descriptor);
     command->inbox_request->name = g_strdup(any_name(draw));
     if (one_in(draw, 2)) command->inbox_request->kind = BROOD__INBOX_REQUEST__KIND__DROP;

@@ -1,10 +1,12 @@
 /* What counts as a problem, from the commands that lead to it. Time is a number here. */
 #include "controlplane/decide/convergence.h"
 #include "controlplane/decide/due_times.h"
+#include "controlplane/decide/inbox_problems.h"
 #include "controlplane/decide/problems.h"
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
@@ -763,6 +765,101 @@ START_TEST(a_failed_save_names_its_key_until_a_save_succeeds_however_long_it_sle
 }
 END_TEST
 
+/* `fields` are further members of the message, as for `put`. */
+static void give_message(const char *name, const char *fields)
+{
+    g_autofree char *text =
+        g_strdup_printf("{'index':1,'number':1,'to':'web','body':'7'%s}", fields);
+    message_autofree Brood__InboxMessage *message =
+        message_of(&brood__inbox_message__descriptor, text);
+    struct inbox *inbox = inbox_copy(state_inbox(state, name));
+    inbox_append(inbox, message, state_index(state), state_date_of(state, now_ms));
+    state_change_inbox(state, name, inbox, INBOX_ARRIVAL);
+    inboxes_discard_marks(state->inboxes);
+}
+
+static Brood__Command *inbox_request(const char *fields)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_INBOX_REQUEST;
+    command->inbox_request = message_of(&brood__inbox_request__descriptor, fields);
+    MESSAGE_SET(command, at_ms, now_ms);
+    return command;
+}
+
+START_TEST(set_aside_messages_of_many_keys_are_one_problem_and_are_retried_in_batches)
+{
+    const unsigned count = 300;
+    submit(apply_manifest(
+        "{'children':[{'name':'web','count':'on_demand','channel':true,'command':['1']}]}"));
+    for (unsigned i = 0; i < count; i++) {
+        g_autofree char *name = g_strdup_printf("web/%03u", i);
+        Brood__Command *command =
+            key_request_of(key_name_key(name), BROOD__KEY_REQUEST__KIND__REPLACE_STATE);
+        command->key_request->state = g_strdup("0");
+        submit(command);
+        give_message(name, ",'from':'web/000','state':'set_aside','failures':8");
+    }
+    message_autofree Brood__ClusterProblems *problems = find();
+    ck_assert_uint_eq(problems->n_items, 1);
+    ck_assert(g_str_has_prefix(problems->items[0]->detail, "300 messages are set aside"));
+    ck_assert_ptr_nonnull(strstr(problems->items[0]->advice, "brood child inbox web --retry all"));
+
+    struct apply_result first = apply(state, inbox_request("{'name':'web','kind':'retry'}"));
+    Brood__Command *next = inbox_request("{'name':'web','kind':'retry'}");
+    next->inbox_request->after = g_strdup(first.inbox_change->next_cursor);
+    ck_assert_ptr_nonnull(next->inbox_request->after);
+    struct apply_result second = apply(state, next);
+    ck_assert_ptr_null(second.inbox_change->next_cursor);
+    ck_assert_uint_eq(first.inbox_change->count + second.inbox_change->count, count);
+    ck_assert_uint_eq(state_workload_inboxes(state, "web")->set_aside, 0);
+    apply_result_clear(&first);
+    apply_result_clear(&second);
+}
+END_TEST
+
+START_TEST(a_problem_of_a_message_names_no_child_outside_of_the_scope)
+{
+    message_autofree Brood__Token *reader = message_of(
+        &brood__token__descriptor, "{'name':'t','rules':[{'right':'read','scope':'prefix:a'}]}");
+    place("a", ",'channel':true");
+    place("bank", ",'channel':true");
+    give_message("a", ",'from':'bank','state':'set_aside'");
+    give_message("bank", ",'from':'a','state':'set_aside'");
+    token = reader;
+    ck_problems("service/a/messages_set_aside=messages_set_aside[a]");
+    message_autofree Brood__ClusterProblems *problems = find();
+    ck_assert_ptr_nonnull(strstr(problems->items[0]->detail, "from another child to a"));
+}
+END_TEST
+
+START_TEST(a_message_that_fails_or_waits_becomes_a_warning)
+{
+    lowest = SEVERITY(WARNING);
+    place("a", ",'channel':true");
+    submit(start("a", CHILD(RUNNING)));
+    give_message("a", _i == 0 ? ",'from':'b'" : ",'from':'b','failures':1");
+    now_ms += (_i == 0 ? MESSAGE_LONG_DELAY_MS : MESSAGE_DELAY_MS) - 1;
+    ck_problems("");
+    now_ms += 1;
+    ck_problems(_i == 0 ? "service/a/messages_waiting=messages_waiting[a]"
+                        : "service/a/messages_failing=messages_failing[a]");
+}
+END_TEST
+
+/* The sender would be told that it had no effect, or would never learn what became of it. */
+START_TEST(a_message_that_has_begun_or_that_a_sender_has_yet_to_get_back_cannot_be_dropped)
+{
+    place("a", ",'channel':true");
+    give_message("a", _i == 0 ? ",'from':'b','state':'begun','failures':1"
+                              : ",'kind':'undelivered','failure':'{}'");
+    Brood__Command *command = inbox_request("{'name':'a','kind':'drop','number':1}");
+    MESSAGE_SET(command->inbox_request, index, state_index(state));
+    ck_assert_int_eq(apply_code(state, command), FAULT_CONFLICT);
+    ck_assert_uint_eq(inbox_count(state_inbox(state, "a")), 1);
+}
+END_TEST
+
 START_TEST(healthy_children_are_not_examined)
 {
     crash_twice("a");
@@ -816,6 +913,13 @@ TCase *problem_tests(void)
     tcase_add_test(tests, a_lost_state_is_a_warning_for_a_while);
     tcase_add_test(tests, an_unwanted_process_that_does_not_end_is_a_problem);
     tcase_add_test(tests, a_failed_save_names_its_key_until_a_save_succeeds_however_long_it_sleeps);
+    tcase_add_test(tests,
+                   set_aside_messages_of_many_keys_are_one_problem_and_are_retried_in_batches);
+    tcase_add_test(tests, a_problem_of_a_message_names_no_child_outside_of_the_scope);
+    tcase_add_loop_test(tests, a_message_that_fails_or_waits_becomes_a_warning, 0, 2);
+    tcase_add_loop_test(
+        tests, a_message_that_has_begun_or_that_a_sender_has_yet_to_get_back_cannot_be_dropped, 0,
+        2);
     tcase_add_test(tests, healthy_children_are_not_examined);
     return tests;
 }

@@ -26,6 +26,7 @@ SUCCESS = (200, 201, 202, 204)
 ABSENT = {
     "name": "77",
     "group": "nobody",
+    "action": "retry",
     "id": "shop@99999",
     "sha256": "0" * 64,
     "file": "none.js",
@@ -45,6 +46,7 @@ NOT_PROVOKED = {
     (204, "a CA: see security/test_authority.py"): "rotateAuthority",
     (202, "a key file: see security/test_key_rotation.py"): "rotateSecretsKey deliverSecretsKey",
     (409, "a full disk"): "pushBlob",
+    (409, "a waiting message: see libraries/test_set_aside.py"): "changeInbox",
     (409, "a leader without another voter"): "transferLeadership",
     (409, "servers with different secrets keys"): "resealSecrets",
     (409, "a failing save: see files/test_versions.py"): "getChildFiles",
@@ -377,6 +379,7 @@ def services(api):
             exercise(api, name, 200)
             api(name, 409, name=unsuitable)
     api("deleteChild", 202, name="counter")
+    exercise(api, "changeInbox", 200, name="room", cursor="cm9vbS9h")  # after room/a
     api("getWorkerState", 409, name="api")
     exercise(api, "putChildFiles", 200, replace=True, **{"from": "room/archive"})
     api("putChildFiles", 409, archive({}), **NO_SOURCE)
@@ -400,15 +403,14 @@ def services(api):
     api("putService", 409, SLEEP | {"count": 2, "application": "shop"})
     exercise(api, "putService", 200, SLEEP | {"count": 0}, name="spare")
     follow(api, exercise(api, "scaleService", 200, {"count": 1}))
-    for name in ("updateService", "restartApplication", "reloadApplication"):
+    for name in ("updateService", "restartApplication"):
         follow(api, exercise(api, name, 200))
     follow(api, exercise(api, "updateSecrets", 200, {"secrets": {"DB_PASSWORD": "another"}}))
     api("updateSecrets", 409, {"secrets": {"DB_PASSWORD": None}})
     follow(api, exercise(api, "actOnWorkloads", 200))
     api("actOnWorkloads", 200, {"verb": "signal", "signal": "SIGCONT", "names": ["api"]})
     exercise(api, "stopApplication", 200, wait="true")
-    for name in ("restartApplication", "reloadApplication"):
-        api(name, 409)
+    api("restartApplication", 409)
     api("actOnWorkloads", 409, {"verb": "signal", "signal": "SIGHUP", "names": ["api"]})
     exercise(api, "startApplication", 200)
     exercise(api, "deleteService", 202)

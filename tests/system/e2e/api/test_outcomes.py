@@ -32,7 +32,7 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
         return [child["spec"]["env"]["V"] for child in cluster.children("state=running")]
 
     waited(cluster, "POST", "apply", manifest("1", reload={"signal": "SIGCONT", "settle_ms": 0}))
-    waited(cluster, "POST", "applications/shop/reload")
+    waited(cluster, "POST", "workloads", {"verb": "reload", "applications": ["shop"]})
     assert cluster.child("web-1")["reload"]["state"] == "done"
     canary = waited(cluster, "POST", "apply", manifest("2", 1), 409, "awaits_promotion")
     waited(cluster, "POST", f"rollouts/{canary['rollout']}/promote")

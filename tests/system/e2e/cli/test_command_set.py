@@ -32,7 +32,8 @@ def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     assert 30 <= len(top) <= 41
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
-    assert missing == {"secret show", "rollout rm", "cluster ls", "cluster rm"}
+    # The list of machines has all that is known about one.
+    assert missing == {"machine show", "secret show", "rollout rm", "cluster ls", "cluster rm"}
 
     meanings = collections.defaultdict(set)
     for text in pages.values():

@@ -46,7 +46,7 @@ ALLOWED = {
         GET applications/{name}/releases, GET applications/{name}/releases/{number},
         GET logs, GET resolve, GET services/{name}/workers, GET services/{name}/workers/{key},
         GET groups/{group}, GET outcome""",
-    "read operate admin": "GET blobs, GET machines, GET machines/{name}, GET nodes/{name}/data",
+    "read operate admin": "GET blobs, GET machines, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}",
     "call operate elsewhere here admin": "POST proxy/routes",
     "call operate here admin": """
@@ -63,7 +63,7 @@ ALLOWED = {
         POST children/{name}/trigger, POST children/{name}/pause, POST children/{name}/resume,
         POST children/{name}/reload, POST workloads, POST applications/{name}/start,
         POST applications/{name}/stop, POST applications/{name}/restart,
-        POST applications/{name}/reload,
+        GET children/{name}/inbox, POST children/{name}/inbox/{action},
         POST children/{name}/dismiss""",
     "operate admin": "POST nodes/{name}/cordon, POST nodes/{name}/uncordon, "
     "POST nodes/{name}/drain, POST rebalance",
@@ -217,6 +217,7 @@ def test_every_route_requires_its_documented_right(cluster):
         "blobs": "0" * 64,
         "objects": "web.0000000001.0000000000100000",
         "files": "web",
+        "inbox": "drop",
         "": "app.js",
     }
     allowed = {

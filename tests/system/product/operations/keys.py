@@ -209,6 +209,12 @@ def send_a_message(model, dice):
     yield Step(call("send_message"))
 
 
+@operation(Kind.KEYS, "child inbox")
+def retry_all_messages(model, dice):
+    """Nobody may notice that, if none has failed."""
+    yield Step(brood("child", "inbox", COUNTER, "--retry=all"))
+
+
 @operation(Kind.KEYS | Kind.CRASH)
 def crash_of_workers(model, dice):
     """Only the requests for these keys may fail."""
