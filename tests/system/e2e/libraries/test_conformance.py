@@ -3,15 +3,18 @@ request with any of these members, and carry them out in this order:
 
     pause_ms   reads the total, and then waits, without blocking if the language allows that
     add        writes the total plus this number
-    note       appends this text to the notes
+    note       appends this text to the notes, or the sender's name if it is empty
     alarms     sets an alarm that sets itself to the same time, until it has fired this often
+    at_alarm   sets an alarm whose handler carries out this request
     send       sends these messages, each {"to", "key", "body"}
     delete     deletes the key
-    call       awaits such a call, adds `then_add`, and replies with the total and the result
+    call       awaits such a call, adds `then_add`, and replies with the total and the result. It may
+               have `timeout_ms` and `read`. If its effect is in doubt, the reply has `delivered`
     if_refused "refund" takes `add` back, and "die" exits; otherwise the handler fails
     fail       "refuse" or "exception"
 
-A message that comes back as undelivered becomes the note "KEY CODE"."""
+A message that comes back as undelivered becomes the note "KEY CODE", unless its body has `refund`.
+If the variable BROKEN is "exception" or "die", that is what the messages of children lead to."""
 
 import json
 import os
@@ -68,6 +71,17 @@ class Workers:
             return True
 
         wait_until(f"the state of {key} is stored", is_stored)
+
+    def freeze(self, key):
+        """Returns the pid."""
+        pid = self.call(key)["pid"]
+        os.kill(pid, signal.SIGSTOP)
+        return pid
+
+    def settle(self, key):
+        """A new process of `key` handles what is left for it, and completes a call."""
+        self.kill(self.call(key)["pid"])
+        self.call(key, call=to("bystander"))
 
     def kill(self, pid):
         os.kill(pid, signal.SIGKILL)
@@ -151,6 +165,9 @@ def test_calls_and_messages_take_effect_once(workers):
     wait_until("both are back", lambda: len(workers.stored("e").get("notes", [])) == 2)
     assert sorted(workers.stored("e")["notes"]) == ["d closed", "no/such key invalid"]
 
+    workers.call("e", send=[to("named", note="")])
+    workers.expect("named", notes=["w/e"])
+
     workers.call("e", send=[to("d", pause_ms=300, add=5)], delete=True)
     wait_until("it is deleted", lambda: workers.cluster.get(f"{WORKERS}/e").status == 404)
     workers.expect("d", total=5)
@@ -180,11 +197,68 @@ def test_the_refusal_of_an_awaited_call_is_handled_exactly_once(workers):
 
     for key in ("failed", "died"):
         workers.expect(key, total=-10, notes=["payee closed"])
-    # A new process would get whatever had stayed in the outbox.
     for key, notes in {"caught": [], "stopped": [], "died": ["payee closed"]}.items():
-        workers.kill(workers.call(key)["pid"])
-        workers.call(key, call=to("payee"))
+        workers.settle(key)
         assert workers.stored(key)["notes"] == notes
+
+
+def test_a_call_keeps_its_single_effect_after_its_timeout(workers):
+    slow = workers.freeze("slow")
+    for body in ({"add": 10}, {"add": 100, "fail": "refuse"}):
+        late = workers.call("a", add=-10, call=to("slow", **body) | {"timeout_ms": 100})
+        assert late["delivered"] == "unknown"
+    workers.kill(workers.call("a")["pid"])
+    os.kill(slow, signal.SIGCONT)
+    workers.expect("a", total=-20, notes=["slow closed"])
+    read = workers.call("a", call=to("slow") | {"read": True, "timeout_ms": DEADLINE_S * 1000})
+    assert read["result"]["total"] == 10
+
+
+def test_a_handler_runs_again_only_if_it_has_committed_nothing(workers):
+    """Each process dies while its handler awaits a call."""
+    slow = workers.freeze("slow")
+    charge = {"add": -10, "call": to("slow", add=10)}
+    read = {"call": to("slow") | {"read": True, "timeout_ms": 600_000}, "then_add": 1}
+    pids = {key: workers.call(key)["pid"] for key in ("called", "sent", "alarm", "reader")}
+    with ThreadPoolExecutor() as pool:
+        workers.call("sender", send=[to("sent", **charge), to("reader", **read)])
+        workers.call("alarm", at_alarm=charge)
+        outer = pool.submit(workers.call, "sender", call=to("called", **charge))
+        for key in ("called", "sent", "alarm"):
+            workers.expect(key, total=-10)
+        for pid in pids.values():
+            workers.kill(pid)
+        assert outer.result()["delivered"] == "partly"
+    os.kill(slow, signal.SIGCONT)
+    workers.expect("reader", total=1)
+    workers.expect("slow", total=30)
+    for key in ("called", "sent", "alarm"):
+        workers.settle(key)
+        assert workers.stored(key)["total"] == -10
+    assert not workers.cluster.child("w/alarm").get("alarm_at")
+    assert workers.call("slow")["total"] == 30
+    assert workers.stored("sender").get("notes", []) == []
+
+
+def test_a_repeat_waits_for_a_slow_handler(workers):
+    pid = workers.freeze("a")
+    path, headers = f"{WORKERS}/a/call?timeout_ms=100", {"Idempotency-Key": "slow"}
+    for status in (504, 503, 503):
+        workers.cluster.api("POST", path, {"add": 1}, status, headers=headers)
+    os.kill(pid, signal.SIGCONT)
+    assert workers.call("a", repeat="slow", add=1) == {"total": 1, "pid": pid}
+    assert workers.call("a") == {"total": 1, "pid": pid}
+
+
+def test_a_message_that_ends_its_recipient_is_set_aside_until_the_next_release(workers):
+    cluster, environment = workers.cluster, workers.spec.get("env", {})
+    broken = workers.spec | {"env": environment | {"BROKEN": "die"}}
+    cluster.api("PUT", "/v1/services/w?wait", broken)
+    workers.call("a", send=[to("b", note="first"), to("b", note="second")])
+    wait_until("it is reported", lambda: "set aside" in cluster.run("status").stdout, seconds=60)
+    assert workers.call("b", add=1)["total"] == 1
+    cluster.api("PUT", "/v1/services/w?wait", workers.spec, timeout=120)
+    workers.expect("b", total=1, notes=["first", "second"])
 
 
 def test_a_repeat_has_no_effect_after_a_deletion(workers):

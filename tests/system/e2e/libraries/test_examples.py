@@ -1,7 +1,6 @@
 """The examples of docs/guides/workers.md, and the packages of the libraries."""
 
 import http.client
-import json
 import os
 import re
 import shutil
@@ -11,7 +10,7 @@ import subprocess
 import pytest
 
 from tests.lib.harness import DEADLINE_S, ROOT, call, process_alive, wait_until
-from tests.system.e2e.libraries.languages import LIBRARY_PATHS, install_runtimes, program
+from tests.system.e2e.libraries.languages import LIBRARY_PATHS, install_runtimes
 
 EXAMPLES = ROOT / "examples"
 SCRIPTS = pytest.mark.parametrize(
@@ -113,27 +112,11 @@ def test_npm_installs_the_javascript_library_and_its_types_fit_the_examples(modu
 
 @pytest.mark.cluster(servers=1, agents=1)
 @pytest.mark.timeout(120)
-def test_a_forbidden_message_is_reported_and_arrives_after_the_repair(cluster):
+def test_a_forbidden_message_is_refunded(cluster):
     deploy(cluster, "bank", "/usr/bin/python3", "py")
     cluster.api("PUT", "/v1/services/bank/workers/alice/state", b"100")
-    for _ in range(2):
-        call_key(cluster, "bank/alice", {"to": "bob", "amount": 30})
-    wait_until("it is reported", lambda: "may_call" in cluster.run("status").stdout, seconds=60)
-    cluster.run("stop", "bank/alice").check_returncode()
-    deploy(cluster, "bank", "/usr/bin/python3", "py", may_call=["bank"])
-    wait_until("bob has both", lambda: call_key(cluster, "bank/bob", {}) == 60, seconds=60)
-
-
-@pytest.mark.cluster(servers=1, agents=1)
-@pytest.mark.timeout(120)
-def test_a_recipient_that_keeps_failing_does_not_block_its_sender(cluster):
-    deploy(cluster, "counter", "/usr/bin/python3", "py")  # it cannot add a string
-    source = "import brood; brood.run(lambda worker, body: worker.send('counter', body, key='a'))"
-    spec = {"count": "on_demand", "channel": True, "may_call": ["counter"]}
-    cluster.api("PUT", "/v1/services/room", spec | {"command": ["/usr/bin/python3", "-c", source]})
-    for _ in range(12):
-        call_key(cluster, "room/a", ["x" * 8000])
-    wait_until("it is reported", lambda: "has been dropped" in cluster.run("status").stdout)
+    assert call_key(cluster, "bank/alice", {"to": "bob", "amount": 30}) == 70
+    wait_until("it is refunded", lambda: call_key(cluster, "bank/alice", {}) == 100)
 
 
 JOB = """
@@ -143,11 +126,11 @@ brood.start().transaction(lambda worker: [worker.send("counter", 1, key="a") for
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_a_job_ends_when_its_messages_are_delivered(cluster):
+def test_the_messages_of_a_job_outlive_it(cluster):
     deploy(cluster, "counter", "/usr/bin/python3", "py")
     job = {"name": "job", "command": ["/usr/bin/python3", "-c", JOB], "restart": "temporary"}
     cluster.put(job | {"channel": True, "may_call": ["counter"]}, wait="completed")
-    assert call_key(cluster, "counter/a", 0) == 50
+    wait_until("all have arrived", lambda: call_key(cluster, "counter/a", 0) == 50)
 
 
 # While one call awaits another, a third changes which objects the state shares, and fails.
@@ -187,31 +170,6 @@ def test_a_rollback_keeps_the_objects_that_a_waiting_handler_refers_to(cluster, 
     expected = {"list": [{"n": 1}, {"n": 12}], "best": {"n": 3}}
     assert call_key(cluster, "aliasing/a", '"go"') == expected
     assert cluster.api("GET", "/v1/services/aliasing/workers/a/state") == expected
-
-
-@pytest.mark.cluster(servers=1, agents=1)
-@pytest.mark.timeout(240)
-def test_a_job_succeeds_only_if_its_messages_are_delivered(cluster):
-    bank = program(cluster, "python", ROOT / "examples/bank")
-    cluster.api("PUT", "/v1/services/bank", bank | {"count": "on_demand", "channel": True})
-    code = (
-        "import brood\n"
-        "brood.start().transaction(lambda worker: worker.send('bank', {'amount': 1}, key='a'))"
-    )
-    job = {"command": ["/usr/bin/python3", "-c", code], "restart": "temporary"}
-    job |= {"channel": True, "may_call": ["bank"]}
-
-    def run(name):
-        # With an update policy, the rollout waits for the job's end, however long that takes.
-        manifest = {"children": [job | {"name": name}], "update": {}}
-        return cluster.run("apply", "-f", "-", stdin=json.dumps(manifest), timeout=180)
-
-    done = run("first")
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert cluster.api("GET", "/v1/services/bank/workers/a/state") == {"balance": 1}
-    cluster.run("stop", "bank").check_returncode()
-    done = run("second")
-    assert done.returncode != 0 and "messages in its outbox" in done.stdout + done.stderr
 
 
 @pytest.mark.cluster(servers=1, agents=1)
