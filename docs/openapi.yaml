@@ -6522,7 +6522,7 @@ components:
         busy: {"$ref": "#/components/schemas/BusyCheck"}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
-        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "x-default": 100, "description": "The limit on workers that are awake. The one that has been unused longest gives way. Keys for which other workers are waiting can exceed it."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "x-default": 100000, "description": "The limit on keys, awake or asleep."}
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "x-default": 67108864, "description": "At this total of stored state, new keys and larger states are refused. Earlier versions of the states get as much again."}
     Outcome:
@@ -7599,7 +7599,7 @@ components:
         busy: {"$ref": "#/components/schemas/StoredBusyCheck"}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
-        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way."}
+        max_running: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 10000, "description": "The limit on workers that are awake. The one that has been unused longest gives way. Keys for which other workers are waiting can exceed it."}
         max_workers: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000000, "description": "The limit on keys, awake or asleep."}
         max_state_bytes: {"type": "integer", "format": "int64", "minimum": 1024, "maximum": 268435456, "description": "At this total of stored state, new keys and larger states are refused. Earlier versions of the states get as much again."}
     StoredPace:

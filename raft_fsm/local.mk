@@ -78,6 +78,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/commands/inbox_requests.c \
 	raft_fsm/commands/key_requests.c \
 	raft_fsm/fsm.c raft_fsm/fsm.h \
+	raft_fsm/rollout/awaited_keys.c raft_fsm/rollout/awaited_keys.h \
 	raft_fsm/rollout/deploy.c \
 	raft_fsm/rollout/engines.c raft_fsm/rollout/engines.h \
 	raft_fsm/rollout/inbox_delivery.c raft_fsm/rollout/inbox_delivery.h \

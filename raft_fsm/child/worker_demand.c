@@ -269,6 +269,7 @@ uint64_t worker_unwanted_at_ms(const struct child_record *child)
     }
     if (child->state == CHILD(STOPPING)) return 0;
     if (child->rare->awaits_place && child->rare->woken_for_alarm) return 0;
+    if (child->rare->is_awaited) return 0;
     /* Nothing renews the demand of an alarm. The readiness timeout limits this first attempt. */
     bool has_alarm = worker_due_ms(child->stored, child->inbox) != 0;
     if (has_alarm && child->state == CHILD(STARTING) && child->rare->streak == 0 &&

@@ -3,6 +3,7 @@
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/store/drift.h"
+#include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/keys_internal.h"
 
 /* The requests that wait for a worker need this long to learn of its failure. */
@@ -93,6 +94,7 @@ bool worker_queue_check(const struct state *state, const char *service, const ch
     const struct key_table *table = state_key_table(state, service);
     bool joins = worker_lacks_place(state, name);
     if (!joins && !state_child(state, name)->rare->awaits_place) return true;
+    if (state_is_awaited(state, name)) return true;
     if (!service_check_saturation(state, service, fault)) return false;
     if (joins && g_tree_nnodes(table->places.requested) >= LIMIT_WAITING_WORKERS)
         return fault_set(fault, FAULT_THROTTLED, "",
@@ -105,6 +107,7 @@ bool worker_queue_check(const struct state *state, const char *service, const ch
 static bool is_next_in_turn(const struct state *state, const struct key_table *table,
                             enum wake_cause cause)
 {
+    if (g_tree_nnodes(table->places.awaited) > 0) return false;
     if (g_tree_nnodes(table->places.requested) > 0) return false;
     if (cause == WAKE_FOR_ALARM && g_tree_nnodes(table->places.alarms) > 0) return false;
     return service_has_free_place(state, table->head->workload);
@@ -119,9 +122,13 @@ bool worker_queue_takes_alarm(const struct state *state, const char *service)
            table->places.starting_alarms < MAX(table->max_running / 2, 1);
 }
 
-bool worker_queue_must_wait(struct state *state, const char *service, enum wake_cause cause)
+bool worker_queue_must_wait(struct state *state, const char *service, const char *name,
+                            enum wake_cause cause)
 {
     const struct key_table *table = state_key_table(state, service);
+    if (state_is_awaited(state, name))
+        return g_tree_nnodes(table->places.awaited) > 0 ||
+               !service_has_place_to_lend(state, service);
     if (is_next_in_turn(state, table, cause)) return false;
     if (table->places.holders >= table->max_running) displace_one(state, table);
     return !is_next_in_turn(state, table, cause);
@@ -153,17 +160,43 @@ void worker_queue_track(const struct state *state, const struct child_record *ol
     /* It may have been stopped, or its process may have been found after a recovery. */
     bool is_assigned = next->node != NULL && !child_stop_has_begun(next);
     if (!child_wants_to_run(next) || is_assigned) rare->awaits_place = false;
+    bool is_awaited = rare->awaits_place && state_is_awaited(state, next->name);
+    if (is_awaited && !rare->is_awaited) rare->woken_index = state->index;
+    rare->is_awaited = is_awaited;
     if (rare->awaits_place && shows_queue_as_reason(next))
         shared_string_set(&next->reason, REASON_AWAITS_PLACE);
 }
 
 /* --------------------------------------------------------------- departures */
 
+/* The last places go to the newest, so that one chain of calls ends before the next one grows. */
+static const struct child_record *next_awaited(const struct key_table *table)
+{
+    GTree *queue = table->places.awaited;
+    if (table->places.holders < 2 * table->max_running) return worker_places_first(queue);
+    return g_tree_node_key(g_tree_node_last(queue));
+}
+
+/* The worker that gets a place now, or NULL. */
+static const struct child_record *find_next(const struct state *state,
+                                            const struct key_table *table)
+{
+    const char *service = table->head->workload;
+    if (g_tree_nnodes(table->places.awaited) > 0)
+        return service_has_place_to_lend(state, service) ? next_awaited(table) : NULL;
+    if (!service_has_free_place(state, service)) return NULL;
+    const struct child_record *requested = worker_places_first(table->places.requested);
+    const struct child_record *due = worker_places_first(table->places.alarms);
+    if (requested == NULL || due == NULL) return requested ?: due;
+    bool has_messages = state_workload_inboxes(state, service) != NULL;
+    return has_messages && table->head->has_admitted_request ? due : requested;
+}
+
 static bool admit_next(struct state *state, struct key_table *table)
 {
-    const struct child_record *first = worker_places_first(table->places.requested);
-    if (first == NULL) first = worker_places_first(table->places.alarms);
-    if (first == NULL || !service_has_free_place(state, table->head->workload)) return false;
+    const struct child_record *first = find_next(state, table);
+    if (first == NULL) return false;
+    if (!first->rare->is_awaited) table->head->has_admitted_request = !first->rare->woken_for_alarm;
     table->head->admitted_ms = state->steady_ms;
     table->head->stalled_index = 0;
     struct child_record *next = child_copy(first);

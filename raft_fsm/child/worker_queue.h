@@ -23,15 +23,19 @@ bool worker_queue_check(const struct state *state, const char *service, const ch
                         struct fault *fault);
 /* Whether another sleeper may be woken for its alarm now. The others wait as sleepers. */
 bool worker_queue_takes_alarm(const struct state *state, const char *service);
-/* Whether a worker that is woken now has to wait. If so, a failing one gives way if it can. */
-bool worker_queue_must_wait(struct state *state, const char *service, enum wake_cause cause);
+/* Whether the worker `name` has to wait if it is woken now. If so, a failing one gives way if it
+ * can. */
+bool worker_queue_must_wait(struct state *state, const char *service, const char *name,
+                            enum wake_cause cause);
 /* Records why a stored worker that lacked a place was woken, and whether it has to wait. */
 void worker_queue_add(struct state *state, const char *name, enum wake_cause cause, bool must_wait);
 /* Updates the edited copy of a worker that is about to be stored. `old` may be NULL. */
 void worker_queue_track(const struct state *state, const struct child_record *old,
                         struct child_record *next);
 /* Gives the free places of all services to the workers that have waited longest, first to those
- * that were requested. Called before each command ends. */
+ * that are awaited, and then to those that were requested. While a service has messages, the
+ * workers that were woken for an alarm or an inbox get every second place. Called before each
+ * command ends. */
 void worker_queues_advance(struct state *state);
 
 /* Whether worker_queue_run_timer would change something at the steady time `now_ms`. */

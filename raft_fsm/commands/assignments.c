@@ -10,6 +10,7 @@
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/awaited_keys.h"
 #include "raft_fsm/rollout/inbox_delivery.h"
 #include "raft_fsm/store/data_locations.h"
 #include <string.h>
@@ -48,6 +49,7 @@ bool check_report(const struct state *state, const Brood__Report *command,
         if (request->change != NULL && !stored_state_check(request->change, &result->fault))
             return false;
         if (!inbox_request_check(request, &result->fault)) return false;
+        if (!awaited_calls_check(request->awaited, &result->fault)) return false;
     }
     return true;
 }
@@ -109,7 +111,9 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     EACH_REPEATED (const Brood__StateRequest, request, command->report, states) {
         g_ptr_array_add(result->states, state_request_apply(state, command, request));
         letters_deliver(state); /* they count for the limits of the next request */
-        result->changed |= request->change != NULL || request->has_served;
+        awaited_keys_follow(state, command->node, request);
+        result->changed |=
+            request->change != NULL || request->has_served || request->awaited != NULL;
     }
     EACH_REPEATED (const Brood__ChildStatus, status, command->report, children)
         result->changed |= child_apply_status(state, command->node, status);

@@ -4,6 +4,7 @@
 #include "raft_fsm/child/history.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/commands/handlers.h"
+#include "raft_fsm/rollout/awaited_keys.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/removed_keys.h"
@@ -63,6 +64,7 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
             due_expiry(state, table, steady_ms) != NULL || due_receipts(table, steady_ms) != NULL ||
             is_deletion_old(table, steady_ms) || due_found_keys(state, table) != NULL ||
             removed_key_due(state, table->head->workload, steady_ms) != NULL ||
+            awaited_keys_are_due(state, table->head->workload, steady_ms, date_ms) ||
             worker_queue_is_due(state, table->head->workload, steady_ms))
             g_ptr_array_add(services, table->head->workload);
     }
@@ -74,6 +76,11 @@ GPtrArray *key_timers_due(const struct state *state, uint64_t steady_ms, uint64_
 static bool wake_for_alarm(struct state *state, struct key_table *table)
 {
     return sleeper_wake_if_due(state, table->head->workload);
+}
+
+static bool advance_awaited(struct state *state, struct key_table *table)
+{
+    return awaited_keys_run_timer(state, table->head->workload);
 }
 
 static bool advance_queue(struct state *state, struct key_table *table)
@@ -150,16 +157,11 @@ void apply_advance_keys(struct state *state, const Brood__AdvanceKeys *command,
                         struct apply_result *result)
 {
     typedef bool (*key_timer)(struct state *state, struct key_table *table);
-    static const key_timer timers[] = {sleeper_trial_advance,
-                                       service_restore_advance,
-                                       wake_for_alarm,
-                                       advance_queue,
-                                       expire_key,
-                                       drop_receipts,
-                                       forget_deleted_key,
-                                       free_discarded_state,
-                                       offer_found_key,
-                                       erase_removed_key};
+    static const key_timer timers[] = {
+        sleeper_trial_advance, service_restore_advance, advance_awaited,
+        wake_for_alarm,        advance_queue,           expire_key,
+        drop_receipts,         forget_deleted_key,      free_discarded_state,
+        offer_found_key,       erase_removed_key};
     struct key_table *table = state_key_table(state, command->service);
     if (table == NULL) return; /* it has been removed since */
     for (size_t i = 0; i < G_N_ELEMENTS(timers); i++) {

@@ -106,7 +106,7 @@ void key_wake(struct state *state, const char *service, const char *key,
 {
     g_autofree char *name = key_name(service, key);
     bool lacks_place = worker_lacks_place(state, name);
-    bool must_wait = lacks_place && worker_queue_must_wait(state, service, cause);
+    bool must_wait = lacks_place && worker_queue_must_wait(state, service, name, cause);
     const struct workload *workload = state_workload(state, service);
     const struct step *step = state_step_in(state, LAYER_RELEASE, name);
     bool is_reached =

@@ -47,6 +47,8 @@ const char *child_check_invariants(const struct child_record *child)
                "its children";
     if (child->rare->n_tried_nodes > LIMIT_TRIED_NODES)
         return "a child was tried on too many nodes";
+    if (child->rare->is_awaited && !child->rare->awaits_place)
+        return "a worker has precedence in a queue in which it does not wait";
     if (child->rare->awaits_place && (!child->is_worker || child_serves(child)))
         return "a child waits for a place that it does not need";
     if (child->is_worker && child->spec->service == NULL) return "a worker has no service";

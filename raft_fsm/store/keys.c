@@ -33,6 +33,7 @@ struct keys *keys_new(void)
     keys->removed = g_tree_new_full(compare_heads, NULL, NULL, (GDestroyNotify)key_table_free);
     keys->asleep = g_tree_new_with_data(compare_keys, NULL);
     keys->crowded = g_tree_new_with_data(compare_keys, NULL);
+    keys->awaited = g_tree_new_full(compare_keys, NULL, g_free, NULL);
     keys->dropped = g_ptr_array_new_with_free_func((GDestroyNotify)key_table_free);
     return keys;
 }
@@ -42,6 +43,7 @@ void keys_free(struct keys *keys)
     g_ptr_array_unref(keys->dropped);
     g_tree_unref(keys->asleep);
     g_tree_unref(keys->crowded);
+    g_tree_unref(keys->awaited);
     g_tree_unref(keys->removed);
     g_tree_unref(keys->tables);
     g_free(keys);
@@ -88,6 +90,7 @@ void keys_follow_service(struct state *state, const struct workload *service)
 
 void keys_count_child(struct state *state, const struct child_record *child, bool one_more)
 {
+    keys_count_awaited(state, child, one_more);
     if (!child->is_worker || child->removing) return;
     struct key_table *table = state_key_table(state, child->spec->service);
     if (table == NULL) return; /* a damaged snapshot, which keys_check_invariants rejects */

@@ -11,6 +11,7 @@ struct keys {
     GTree *removed;     /* Brood__KeyTable → key_table, by workload, application and kind */
     GTree *asleep;      /* name → child record that is asleep; empty between two commands */
     GTree *crowded;     /* a part of `tables`: see state_crowded_services */
+    GTree *awaited;     /* name → how many children wait for it */
     GPtrArray *dropped; /* tables that wait to be freed; not replicated */
 };
 struct keys *keys_new(void);
@@ -34,6 +35,8 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
 
 /* Call when the table's places or its max_running have changed (worker_places.c). */
 void keys_index_crowded(struct state *state, struct key_table *table);
+/* Adds the names for which any child waits to `awaited`, or takes them out (worker_places.c). */
+void keys_count_awaited(struct state *state, const struct child_record *child, bool one_more);
 
 /* Turns the sleeper of this name into a stopped child for the rest of the command, without an
  * event. Does nothing if there is no such sleeper, if a child has the name, or if the service's

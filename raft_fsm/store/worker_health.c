@@ -97,7 +97,7 @@ Brood__Verdict__Outcome worker_start_outcome(const struct state *state,
 {
     if (child_serves(worker) || worker->desired != BROOD__DESIRED__DESIRED_RUNNING)
         return OUTCOME(PENDING);
-    if (worker->rare->awaits_place &&
+    if (worker->rare->awaits_place && !worker->rare->is_awaited &&
         !service_check_saturation(state, worker->spec->service, fault))
         return OUTCOME(BLOCKED);
     if (has_no_place(state, worker, now_ms)) {

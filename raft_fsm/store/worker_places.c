@@ -41,6 +41,7 @@ void worker_places_init(struct worker_places *places)
 {
     *places = (struct worker_places){.requested = g_tree_new(compare_arrivals),
                                      .alarms = g_tree_new(compare_arrivals),
+                                     .awaited = g_tree_new(compare_arrivals),
                                      .failing = g_tree_new(compare_arrivals),
                                      .unready = g_tree_new(compare_arrivals),
                                      .unplaced = g_tree_new(compare_arrivals),
@@ -51,6 +52,7 @@ void worker_places_clear(struct worker_places *places)
 {
     g_tree_unref(places->requested);
     g_tree_unref(places->alarms);
+    g_tree_unref(places->awaited);
     g_tree_unref(places->failing);
     g_tree_unref(places->unready);
     g_tree_unref(places->unplaced);
@@ -81,6 +83,10 @@ void worker_places_count(struct worker_places *places, const struct child_record
     uint32_t step = one_more ? 1 : (uint32_t)-1;
     bool is_alarm = worker->rare->woken_for_alarm;
     if (alarm_date(worker) != 0) index_worker(places->with_alarm, worker, one_more);
+    if (worker->rare->is_awaited) {
+        index_worker(places->awaited, worker, one_more);
+        return;
+    }
     if (worker->rare->awaits_place) {
         index_worker(is_alarm ? places->alarms : places->requested, worker, one_more);
         if (is_alarm) places->starting_alarms += step;
@@ -92,6 +98,8 @@ void worker_places_count(struct worker_places *places, const struct child_record
         return;
     }
     places->holders += step;
+    if (worker->assigned->n_awaits > 0 || worker->assigned->refused_by != NULL)
+        places->lenders += step;
     /* Time only ends a failure, so the time 0 gives a superset that depends on the record alone. */
     bool is_failing = worker_is_failing(worker, 0);
     if (is_failing) index_worker(places->failing, worker, one_more);
@@ -105,7 +113,29 @@ void worker_places_count(struct worker_places *places, const struct child_record
 
 uint32_t worker_places_waiting(const struct worker_places *places)
 {
-    return (uint32_t)(g_tree_nnodes(places->requested) + g_tree_nnodes(places->alarms));
+    return (uint32_t)(g_tree_nnodes(places->requested) + g_tree_nnodes(places->alarms) +
+                      g_tree_nnodes(places->awaited));
+}
+
+static void count_awaited(GTree *awaited, const char *name, bool one_more)
+{
+    size_t count = GPOINTER_TO_SIZE(g_tree_lookup(awaited, name));
+    count = one_more ? count + 1 : count - 1;
+    if (count > 0) g_tree_insert(awaited, g_strdup(name), GSIZE_TO_POINTER(count));
+    else g_tree_remove(awaited, name);
+}
+
+void keys_count_awaited(struct state *state, const struct child_record *child, bool one_more)
+{
+    EACH_REPEATED (const char, name, child->assigned, awaits)
+        count_awaited(state->keys->awaited, name, one_more);
+    if (child->assigned->refused_by != NULL)
+        count_awaited(state->keys->awaited, child->assigned->refused_by, one_more);
+}
+
+bool state_is_awaited(const struct state *state, const char *name)
+{
+    return g_tree_lookup(state->keys->awaited, name) != NULL;
 }
 
 void keys_index_crowded(struct state *state, struct key_table *table)
@@ -137,11 +167,21 @@ const struct worker_places *service_places(const struct state *state, const char
 
 /* -------------------------------------------------------------- max_running */
 
-/* Processes that are slow to stop must not pile up without a bound. */
-static bool has_too_many_workers(const struct key_table *table)
+/* The limit on holders that applies to an awaited worker. Beyond twice max_running, only one worker
+ * at a time is added, and only when no other could finish its work. */
+static uint32_t limit_with_loans(const struct key_table *table)
 {
-    uint32_t limit = table->max_running;
-    return table->places.holders + table->places.leavers >= limit + MAX(limit, LEAVERS_MIN);
+    const struct worker_places *places = &table->places;
+    uint32_t limit = table->max_running + MIN(places->lenders, table->max_running);
+    if (places->lenders < places->holders) return limit;
+    return CLAMP(places->holders + 1, limit, 2 * table->max_running + CHAIN_PLACES);
+}
+
+/* Processes that are slow to stop must not pile up without a bound. */
+static bool has_too_many_workers(const struct key_table *table, uint32_t limit)
+{
+    uint32_t leavers_max = MAX(table->max_running, LEAVERS_MIN);
+    return table->places.holders + table->places.leavers >= limit + leavers_max;
 }
 
 /* How many more children the service's supervisor may have. */
@@ -159,17 +199,27 @@ static uint32_t supervisor_room(const struct state *state, const char *service)
 bool service_has_free_place(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
-    return table->places.holders < table->max_running && !has_too_many_workers(table) &&
+    return table->places.holders < table->max_running &&
+           !has_too_many_workers(table, table->max_running) && supervisor_room(state, service) > 0;
+}
+
+bool service_has_place_to_lend(const struct state *state, const char *service)
+{
+    const struct key_table *table = state_key_table(state, service);
+    uint32_t limit = limit_with_loans(table);
+    return table->places.holders < limit && !has_too_many_workers(table, limit) &&
            supervisor_room(state, service) > 0;
 }
 
 uint32_t service_place_shortage(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
-    uint32_t wanted = table->places.holders;
-    if (!has_too_many_workers(table)) wanted += worker_places_waiting(&table->places);
+    uint32_t wanted = table->places.holders, waiting = worker_places_waiting(&table->places);
+    bool only_awaited_wait = waiting == (uint32_t)g_tree_nnodes(table->places.awaited);
+    uint32_t limit = only_awaited_wait ? limit_with_loans(table) : table->max_running;
+    if (!has_too_many_workers(table, limit)) wanted += waiting;
     uint32_t room = table->places.holders + table->places.leavers + supervisor_room(state, service);
-    return wanted - MIN(wanted, MIN(room, table->max_running));
+    return wanted - MIN(wanted, MIN(room, limit));
 }
 
 const struct child_record *worker_places_first(GTree *index)
@@ -208,7 +258,7 @@ char *service_explain_saturation(const struct state *state, const char *service)
 {
     const struct key_table *table = state_key_table(state, service);
     const struct workload *record = state_service(state, service);
-    if (table->places.holders < table->max_running && supervisor_room(state, service) == 0)
+    if (table->places.holders < limit_with_loans(table) && supervisor_room(state, service) == 0)
         return g_strdup_printf("the application '%s' has reached its limit on children, and %s",
                                record->wanted->spec->application, explain_staying(record));
     return g_strdup_printf("the service '%s' has reached its on_demand.max_running of %u, and %s",

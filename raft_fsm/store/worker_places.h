@@ -12,15 +12,20 @@
  * of a call, so that the caller learns the cause. */
 #define WORKER_STALL_MS 4000
 
+/* While all of its workers wait, a service may have this many beyond twice its max_running. */
+#define CHAIN_PLACES 64
+
 /* The indexes of one service's awake workers. The trees have child records as keys, in the order in
  * which they were woken. */
 struct worker_places {
-    GTree *requested, *alarms; /* the two queues */
+    GTree *requested, *alarms; /* two queues; the second is for inboxes too */
+    GTree *awaited;            /* the queue of those for which another child waits */
     GTree *failing;            /* holders that are failing, or were so when they were stored */
     GTree *unready;            /* holders that are starting, or waiting to start again */
     GTree *unplaced;           /* holders with a memory limit, for which no node fits */
     GTree *with_alarm;         /* all that have an alarm, in the order of pending_alarm.at_ms */
     uint32_t holders;
+    uint32_t lenders;         /* holders that wait for a reply, or for room in an inbox */
     uint32_t leavers;         /* leaving, in contact, and not waiting for a new place */
     uint32_t starting_alarms; /* woken only for an alarm, and not serving yet */
 };
@@ -30,7 +35,7 @@ void worker_places_clear(struct worker_places *places);
 void worker_places_count(struct worker_places *places, const struct child_record *worker,
                          bool one_more);
 
-/* The number of workers in both queues. */
+/* The number of workers in all queues. */
 uint32_t worker_places_waiting(const struct worker_places *places);
 /* The worker that was woken first in one of the trees, or NULL. */
 const struct child_record *worker_places_first(GTree *index);
@@ -46,8 +51,12 @@ bool worker_holds_place(const struct child_record *worker);
 /* Whether one more worker of the on-demand service may hold a place. Its supervisor must have room
  * too, because a worker counts for that only once it has a place. */
 bool service_has_free_place(const struct state *state, const char *service);
+/* The same for a worker for which another child waits. It may use the place of one that waits. */
+bool service_has_place_to_lend(const struct state *state, const char *service);
+/* Whether a child waits for a reply from this name, or for room in its inbox. */
+bool state_is_awaited(const struct state *state, const char *name);
 /* How many workers of the on-demand service have to give way, so that none waits and the service
- * is within max_running. */
+ * is within max_running and its lent places. */
 uint32_t service_place_shortage(const struct state *state, const char *service);
 /* Whether requests wait for a place, and none has become free for WORKER_STALL_MS. */
 bool service_is_saturated(const struct state *state, const char *service);

@@ -16,6 +16,7 @@ struct parameter_change {
 struct watched_key {
     const char *name;
     bool is_waiting, is_admitted; /* neither: it is asleep */
+    bool is_awaited;              /* while it is waiting */
     GArray *changes;              /* struct parameter_change, in the order of the log */
     /* Of its newest epoch that was launched: */
     uint64_t epoch;
@@ -58,11 +59,12 @@ static struct watched_key *find_key(const char *name)
 
 /* ---- max_running */
 
-/* The limit may be exceeded for a while when a silent node returns, and by a release's trial. */
+/* The limit may be exceeded for a while when a silent node returns, and by a release's trial. A
+ * key that a child waits for may get a lent place. */
 static void check_places(const struct state *state)
 {
     const char *admitted = NULL;
-    unsigned holders = 0;
+    unsigned holders = 0, limit = checks.max_running;
     EACH_ELEMENT (struct watched_key, key, checks.keys) {
         const struct child_record *worker = state_child(state, key->name);
         bool is_waiting = worker != NULL && worker->rare->awaits_place;
@@ -72,11 +74,15 @@ static void check_places(const struct state *state)
             coverage_count(worker->rare->woken_for_alarm ? COVERED_ALARM_QUEUED
                                                          : COVERED_REQUEST_QUEUED);
         if (holds_place && !key->is_admitted) admitted = key->name;
+        bool borrows = key->is_awaited || state_is_awaited(state, key->name);
+        if (holds_place && !key->is_admitted && borrows)
+            limit = 2 * checks.max_running + CHAIN_PLACES;
+        key->is_awaited = worker != NULL && worker->rare->is_awaited;
         holders += holds_place;
         key->is_waiting = is_waiting;
         key->is_admitted = worker != NULL && !is_waiting;
     }
-    if (admitted != NULL && holders > checks.max_running)
+    if (admitted != NULL && holders > limit)
         world_fail("%s has got a place, and now %u workers have one, despite a max_running of %u",
                    admitted, holders, checks.max_running);
 }

@@ -24,6 +24,7 @@ Suite *suite_sealed_secrets(void);
 Suite *suite_secrets(void);
 Suite *suite_service_revisions(void);
 Suite *suite_keys(void);
+Suite *suite_lent_places(void);
 Suite *suite_inboxes(void);
 Suite *suite_copy_state(void);
 Suite *suite_files(void);

@@ -24,6 +24,7 @@ tests_unit_raft_fsm_test_raft_fsm_SOURCES = \
 	tests/unit/raft_fsm/test_inboxes.c \
 	tests/unit/raft_fsm/test_keys.c \
 	tests/unit/raft_fsm/test_lease_settings.c \
+	tests/unit/raft_fsm/test_lent_places.c \
 	tests/unit/raft_fsm/test_main.c \
 	tests/unit/raft_fsm/test_manifest.c \
 	tests/unit/raft_fsm/test_names.c \

@@ -42,6 +42,7 @@ int main(void)
     srunner_add_suite(runner, suite_whole_releases());
     srunner_add_suite(runner, suite_workloads());
     srunner_add_suite(runner, suite_keys());
+    srunner_add_suite(runner, suite_lent_places());
     srunner_add_suite(runner, suite_inboxes());
     srunner_add_suite(runner, suite_copy_state());
     srunner_add_suite(runner, suite_files());
