@@ -13,7 +13,7 @@ from tests.system.pressure.commands import Command
 from tests.system.pressure.loads import Load
 from tests.system.pressure.operations import Launch
 from tests.system.pressure.properties import Property
-from tests.system.pressure.setting import MIB, ROOM, SITE, Setting
+from tests.system.pressure.setting import MIB, SITE, Setting
 
 ISOLATION, RECOVERY, RETENTION, REFUSAL, ONCE, TRUTH, SLEEP = Property
 OMITTED = re.escape("asleep ((0, False)")
@@ -43,39 +43,6 @@ def explanation(violation, setting, step):
         if fits and isinstance(step, type(fault.example[1])) and fault.can_occur(setting, step):
             return name
     return None
-
-
-# ---------------------------------------------------------------- messages
-
-
-@known_fault(
-    {RECOVERY, ISOLATION}, "gets 429", Setting(ROOM, max_running=3), Load("visit", "call", keys=3)
-)
-def awaited_calls_deadlock_the_service(setting, load):
-    """Workers that await sleeping keys keep all places, so that those never wake."""
-    return load.way == "call" and load.keys >= setting.places
-
-
-@known_fault(
-    {REFUSAL, RECOVERY, ONCE},
-    r"(client|user\d+|friend\d+) (gets (410|50)|lacks)",
-    Setting(ROOM),
-    Load("very_slow"),
-)
-def slow_handler_never_finishes(setting, load):
-    """A minute after its caller's timeout, a handler's result is discarded."""
-    return load.action == "very_slow" and load.way != "alarm"
-
-
-@known_fault(
-    {ONCE, RECOVERY, ISOLATION},
-    "lacks|gets 429",
-    Setting(ROOM, max_running=2),
-    Load("visit", "message", keys=8),
-)
-def senders_keep_their_recipients_waiting(setting, load):
-    """A message needs a place for its sender, which keeps that for 30 seconds at a time."""
-    return load.way == "message" and load.keys >= setting.places
 
 
 # ---------------------------------------------------------------- limits

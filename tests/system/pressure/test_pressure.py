@@ -37,6 +37,9 @@ EXAMPLES = {
     "crowd_of_slow_sites": (Setting(SITE, max_running=3, start_s=0.5), Load("visit", keys=12)),
     "messages_to_sleepers": (Setting(ROOM, max_running=3), Load("slow", "message", keys=2)),
     "failing_alarms": (Setting(ROOM, max_running=3), Load("fail", "alarm", keys=3)),
+    "calls_to_sleepers": (Setting(ROOM, max_running=3), Load("visit", "call", keys=3)),
+    "more_senders_than_places": (Setting(ROOM, max_running=2), Load("visit", "message", keys=8)),
+    "very_slow_handler": (Setting(ROOM), Load("very_slow")),
     "poison_message": (Setting(ROOM), Load("exit", "message")),
     "burst_of_messages": (
         Setting(ROOM, start_s=1),
