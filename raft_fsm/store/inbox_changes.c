@@ -2,6 +2,7 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
+#include <string.h>
 
 /* ------------------------------------------------------------------ records */
 
@@ -145,7 +146,8 @@ static void post_unhandled(struct state *state, const char *name,
     struct letter *letter;
     if (fate == INBOX_FORWARD) {
         letter = letter_new(name, message_copy(&message->base));
-    } else if (message->from == NULL) {
+    } else if (message->from == NULL || strcmp(message->from, name) == 0) {
+        /* Sending it to this name would undo the removal. */
         letter = g_new(struct letter, 1);
         *letter =
             (struct letter){.origin = g_strdup(name), .original = message_copy(&message->base)};

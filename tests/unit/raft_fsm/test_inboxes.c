@@ -358,6 +358,20 @@ START_TEST(a_child_with_a_full_inbox_can_pass_a_message_on_to_itself)
 }
 END_TEST
 
+START_TEST(a_service_whose_inboxes_are_full_takes_messages_only_from_its_own_keys)
+{
+    wake("web/a");
+    for (unsigned i = 0; state_service_inbox_bytes(state, "web/a") < LIMIT_SERVICE_INBOX_BYTES;
+         i++) {
+        g_autofree char *name = g_strdup_printf("web/k%u", i);
+        EXPECT_REFUSAL(with(commit("log", send_large(name)), send_large(name)), NONE);
+    }
+    EXPECT_REFUSAL(commit("log", send_to("web/b", "1")), INBOX_FULL);
+    ck_assert_pstr_eq(state_sender_held_by(state, "log"), "web/b");
+    EXPECT_REFUSAL(commit("web/a", send_to("web/b", "1")), NONE);
+}
+END_TEST
+
 START_TEST(an_agent_cannot_fill_an_inbox_without_a_bound)
 {
     wake("web/a");
@@ -420,6 +434,17 @@ START_TEST(what_cannot_be_returned_comes_back_with_the_removed_data)
     DO(_i == 0 ? rollback_request("web", 0) : _i == 1 ? BRING_BACK("a") : key_request("a", false));
     EXPECT_INBOX("web/a", "<1");
     EXPECT_INBOX("web/b", "2");
+}
+END_TEST
+
+START_TEST(a_message_to_itself_does_not_bring_a_removed_key_back)
+{
+    wake("web/a");
+    DO(commit("web/a", send_to("web/a", "1")));
+    DO(_i == 0 ? key_request("a", true) : PURGE_KEY("a"));
+    bring_up("web/a");
+    g_autoptr(child_scope) key = state_child_or_sleeper(state, "web/a");
+    ck_assert_ptr_null(key);
 }
 END_TEST
 
@@ -600,12 +625,14 @@ Suite *suite_inboxes(void)
     tcase_add_loop_test(tests, a_full_inbox_takes_more_from_a_sender_for_which_its_owner_waits, 0,
                         2);
     tcase_add_test(tests, a_child_with_a_full_inbox_can_pass_a_message_on_to_itself);
+    tcase_add_test(tests, a_service_whose_inboxes_are_full_takes_messages_only_from_its_own_keys);
     tcase_add_loop_test(tests, an_agent_cannot_fill_an_inbox_without_a_bound, 0, 2);
     tcase_add_loop_test(tests, a_removal_returns_the_messages_that_have_had_no_effect, 0, 6);
     tcase_add_test(tests, a_removed_worker_can_finish_the_message_that_it_has_begun);
     tcase_add_test(tests,
                    a_message_for_a_removed_worker_that_is_still_stopping_reaches_the_next_key);
     tcase_add_loop_test(tests, what_cannot_be_returned_comes_back_with_the_removed_data, 0, 3);
+    tcase_add_loop_test(tests, a_message_to_itself_does_not_bring_a_removed_key_back, 0, 2);
     tcase_add_loop_test(tests, a_removed_child_gets_its_returned_messages_back_with_its_state, 0,
                         2);
     tcase_add_test(tests, a_worker_that_deletes_its_key_leaves_its_messages_to_the_next);
