@@ -178,7 +178,7 @@ uint64_t deliveries_follow(struct deliveries *deliveries, const struct line_cont
     }
     if (retry_date_ms != UINT64_MAX) {
         uint64_t pause_ms = retry_date_ms - MIN(retry_date_ms, context->date_ms);
-        due_ms = MIN(due_ms, context->now_ms + MIN(pause_ms, REVIEW_MS));
+        due_ms = MIN(due_ms, context->now_ms + CLAMP(pause_ms, 1, REVIEW_MS));
     }
     uint64_t deadline_ms = follow_deadlines(deliveries, context);
     return MIN(due_ms, deadline_ms);

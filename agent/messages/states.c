@@ -525,6 +525,7 @@ static void resynchronize(struct entry *entry)
     uint64_t era_id = session_era_id(entry->states->session);
     state_writer_resynchronize(entry->writer, era_id != entry->era_id);
     entry->era_id = era_id;
+    entry->deliveries_ms = 0; /* for the deadlines of its calls */
 }
 
 void states_load(struct states *states, const Brood__Assignments *assignments)
@@ -556,7 +557,7 @@ void states_review(struct states *states, const char *name)
     struct entry *entry = g_hash_table_lookup(states->entries, name);
     if (entry == NULL || entry->deliveries_ms == UINT64_MAX) return;
     entry->deliveries_ms = 0;
-    deadline_set(&entry->timer, 0);
+    deadline_set(&entry->timer, clock_boot_ms() + 1); /* its own timer may be the cause */
 }
 
 void states_forget(struct states *states, const char *name, uint64_t epoch)

@@ -141,7 +141,8 @@ void inbox_remove(struct inbox *inbox, const Brood__InboxMessage *message)
 void inbox_replace(struct inbox *inbox, const Brood__InboxMessage *message)
 {
     Brood__InboxMessage *changed = share(message); /* first, because it may borrow from the old */
-    inbox_remove(inbox, inbox_find(inbox, changed->index, changed->number));
+    const Brood__InboxMessage *old = inbox_find(inbox, changed->index, changed->number);
+    if (old != NULL) inbox_remove(inbox, old);
     insert(inbox, changed);
 }
 

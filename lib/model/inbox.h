@@ -52,7 +52,7 @@ const Brood__InboxMessage *inbox_find(const struct inbox *inbox, uint64_t index,
 /* Appends a copy of `message`, which arrives at `index` and `date_ms`, and gives it its id. */
 void inbox_append(struct inbox *inbox, const Brood__InboxMessage *message, uint64_t index,
                   uint64_t date_ms);
-/* Stores a copy of `message` in place of the one with its id, which must exist. */
+/* Stores a copy of `message` under its id, in place of the one that has it, if any. */
 void inbox_replace(struct inbox *inbox, const Brood__InboxMessage *message);
 /* `message` must be in the inbox. */
 void inbox_remove(struct inbox *inbox, const Brood__InboxMessage *message);

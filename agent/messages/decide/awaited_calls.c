@@ -89,6 +89,13 @@ void awaited_calls_clear(struct awaited_calls *awaited)
     g_array_set_size(awaited->calls, 0);
 }
 
+void awaited_calls_give_up(struct awaited_calls *awaited)
+{
+    EACH_ELEMENT (struct awaited_call, call, awaited->calls)
+        if (call->role == LINE_SEND) call->deadline_ms = 0;
+    awaited_calls_repeat(awaited);
+}
+
 uint64_t awaited_calls_deadline_ms(const struct awaited_calls *awaited, uint64_t *id)
 {
     uint64_t deadline_ms = UINT64_MAX;

@@ -27,6 +27,10 @@ bool awaited_calls_add(struct awaited_calls *awaited, const struct channel_line 
 bool awaited_calls_remove(struct awaited_calls *awaited, uint64_t id, enum line_role role);
 /* The process is gone. */
 void awaited_calls_clear(struct awaited_calls *awaited);
+/* The deadlines of all stored calls are now, because a recovery may have lost them or their
+ * results.
+ */
+void awaited_calls_give_up(struct awaited_calls *awaited);
 
 /* Returns the earliest deadline of a stored call, and sets `*id`; UINT64_MAX: there is none. */
 uint64_t awaited_calls_deadline_ms(const struct awaited_calls *awaited, uint64_t *id);

@@ -817,7 +817,7 @@ void state_writer_resynchronize(struct state_writer *writer, bool is_new_era)
     writer->is_unassigned = false;
     writer->base_index = 0;
     mail_resynchronize(writer->mail, is_new_era);
-    if (is_new_era) awaited_calls_repeat(&writer->awaited);
+    if (is_new_era) awaited_calls_give_up(&writer->awaited);
     const struct stored_state *committed = writer->committed;
     if (committed == NULL) return;
     bool is_empty = committed->text_size == 0 && stored_state_receipt_bytes(committed) == 0;

@@ -497,6 +497,21 @@ START_TEST(a_surviving_agent_replaces_the_inbox_of_a_backup_but_not_what_has_arr
 }
 END_TEST
 
+/* Otherwise the agent of that next key could not say that it has already handled the message. */
+START_TEST(a_message_from_a_backup_keeps_its_id_when_it_passes_to_the_next_key)
+{
+    wake("web/a");
+    DO(with(commit("log", send_to("web/a", "1")), send_to("web/a", "2")));
+    uint64_t index = state_index(state);
+    DO(era_command_new(state, state_steady_ms(state) + 3600000, NULL));
+    Brood__Command *command = commit("web/a", ON("web/a", 0, FINISH));
+    MESSAGE_SET(request_of(command)->change, deletes_key, true);
+    DO(command);
+    EXPECT_INBOX("web/a", "2");
+    ck_assert_ptr_nonnull(inbox_find(state_inbox(state, "web/a"), index, 2));
+}
+END_TEST
+
 START_TEST(an_agent_cannot_replace_an_inbox_without_a_recovery)
 {
     wake("web/a");
@@ -638,6 +653,7 @@ Suite *suite_inboxes(void)
     tcase_add_test(tests, a_worker_that_deletes_its_key_leaves_its_messages_to_the_next);
     tcase_add_test(tests,
                    a_surviving_agent_replaces_the_inbox_of_a_backup_but_not_what_has_arrived_since);
+    tcase_add_test(tests, a_message_from_a_backup_keeps_its_id_when_it_passes_to_the_next_key);
     tcase_add_test(tests, an_agent_cannot_replace_an_inbox_without_a_recovery);
     tcase_add_loop_test(tests, removals_releases_and_failures_neither_lose_nor_double_a_message, 0,
                         seed_count(20));

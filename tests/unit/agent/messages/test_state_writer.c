@@ -485,6 +485,22 @@ START_TEST(after_a_restore_the_servers_get_the_inbox_that_belongs_to_the_state)
 }
 END_TEST
 
+START_TEST(a_process_stops_waiting_for_its_calls_only_after_a_restore)
+{
+    const char *text = "{\"type\":\"send\",\"id\":4,\"to\":\"a\",\"body\":1}";
+    g_autoptr(GArray) lines = channel_line_parse(text, strlen(text), NULL);
+    struct channel_line *send = &g_array_index(lines, struct channel_line, 0);
+    send->role = LINE_SEND;
+    ck_assert(awaited_calls_add(state_writer_awaited(writer), send, 1000));
+    uint64_t id = 0;
+    state_writer_resynchronize(writer, false);
+    ck_assert_uint_eq(awaited_calls_deadline_ms(state_writer_awaited(writer), &id), UINT64_MAX);
+    state_writer_resynchronize(writer, true);
+    ck_assert_uint_le(awaited_calls_deadline_ms(state_writer_awaited(writer), &id), 1000);
+    ck_assert_uint_eq(id, 4);
+}
+END_TEST
+
 START_TEST(a_message_that_is_sent_before_the_state_is_known_waits_for_it)
 {
     TAKE("{'type':'send','to':'a','body':1}", LINE_SEND);
@@ -682,6 +698,7 @@ Suite *suite_state_writer(void)
     tcase_add_test(tests, a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing);
     tcase_add_test(tests, a_message_whose_changes_exceed_the_limit_of_the_service_fails);
     tcase_add_test(tests, after_a_restore_the_servers_get_the_inbox_that_belongs_to_the_state);
+    tcase_add_test(tests, a_process_stops_waiting_for_its_calls_only_after_a_restore);
     tcase_add_test(tests, a_message_that_is_sent_before_the_state_is_known_waits_for_it);
     tcase_add_loop_test(tests, an_old_receipt_still_says_how_its_call_has_ended, 0, 2);
     tcase_add_test(tests, a_small_change_is_sent_as_a_patch_unless_the_base_is_in_doubt);
