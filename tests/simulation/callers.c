@@ -111,8 +111,7 @@ static struct machine *machine_at(unsigned index)
     return &node_get(1 + index - servers_count())->machine;
 }
 
-/* By the clock that is furthest behind. */
-static uint64_t earliest_date_ms(void)
+uint64_t earliest_date_ms(void)
 {
     int64_t date_us = INT64_MAX;
     for (unsigned i = 0; i < servers_count() + nodes_count(); i++)
@@ -120,9 +119,9 @@ static uint64_t earliest_date_ms(void)
     return (uint64_t)date_us / 1000;
 }
 
-static void synchronize_clocks(void)
+void set_all_clocks(uint64_t date_ms)
 {
-    int64_t date_us = (int64_t)earliest_date_ms() * 1000;
+    int64_t date_us = (int64_t)date_ms * 1000;
     for (unsigned i = 0; i < servers_count() + nodes_count(); i++)
         machine_at(i)->wall_us = date_us - (int64_t)machine_boot_us(machine_at(i));
 }
@@ -364,7 +363,7 @@ void callers_begin(moment until, bool is_crowded)
 {
     callers.until = until;
     callers.is_crowded = is_crowded;
-    synchronize_clocks();
+    set_all_clocks(earliest_date_ms());
     create_child();
     release_good(NULL);
     for (unsigned i = 0; i < CALLERS; i++)

@@ -18,6 +18,9 @@ void callers_open(void);
 void callers_close(void);
 /* Creates the counters, and begins new operations until that moment. */
 void callers_begin(moment until, bool is_crowded);
+/* Simulated agents do not learn the servers' date. This is that of the clock furthest behind. */
+uint64_t earliest_date_ms(void);
+void set_all_clocks(uint64_t date_ms);
 
 /* Whether the child of this name is one of the counters. */
 bool callers_use(const char *name);

@@ -21,6 +21,7 @@
 #include "tests/simulation/scheduled_jobs.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
+#include "tests/simulation/traders.h"
 #include "tests/simulation/version_checks.h"
 #include "tests/simulation/workload.h"
 #include <raft.h>
@@ -63,6 +64,7 @@ void checks_open(const struct checks_options *options)
     rollout_checks_open();
     lease_checks_open();
     state_checks_open();
+    inbox_checks_open();
     key_checks_open();
     file_checks_open();
     version_checks_open();
@@ -86,6 +88,7 @@ void checks_close(void)
     rollout_checks_close();
     lease_checks_close();
     state_checks_close();
+    inbox_checks_close();
     key_checks_close();
     file_checks_close();
     version_checks_close();
@@ -413,6 +416,7 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     lease_checks_applied(state, command, result);
     version_checks_applied(state, command, result);
     state_checks_applied(state, command, result);
+    inbox_checks_applied(state, command, result);
     key_checks_applied(state, command);
     file_checks_applied(state, command, result);
     state_checks_follow_trials(state);
@@ -726,6 +730,7 @@ char *checks_unsettled(bool *waits)
     *waits = settling.waits;
     if (settling.why == NULL) settling.why = callers_unsettled();
     if (settling.why == NULL) settling.why = key_checks_unsettled();
+    if (settling.why == NULL) settling.why = traders_unsettled(settling.state, waits);
     if (settling.why == NULL && !workload_is_idle())
         settling.why = g_strdup("a request has no response yet");
     return settling.why != NULL ? settling.why : find_orphans(settling.state);

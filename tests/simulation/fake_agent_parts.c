@@ -509,7 +509,7 @@ bool warden_link_start(struct warden_link *link, const struct launch_request *re
     struct warden_start message = request->message;
     scheduled_jobs_launched(request->variables);
     key_checks_launched(&message.identity, request->variables);
-    if (message.channel) programs_add(node_of_link(link), &message.identity);
+    if (message.channel) programs_add(node_of_link(link), &message.identity, request->variables);
     message.channel = message.notify = 0; /* the simulated kernel has no sockets */
     char *directory[] = {(char[]){""}, NULL};
     g_byte_array_set_size(bytes, sizeof message);

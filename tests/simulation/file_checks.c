@@ -8,6 +8,7 @@
 #include "raft_fsm/store/object_settings.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/inbox_checks.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/state_checks.h"
 #include "tests/simulation/version_checks.h"
@@ -30,6 +31,7 @@ struct promise {
     uint64_t files_id;
     uint64_t
         stopped; /* the contents at the last end or failure that its agent has reported, or 0 */
+    uint64_t stopped_epoch;
     unsigned stopped_on;
     /* The first contents that the store has refused in the newest epoch with a refusal: */
     uint64_t refused, refused_epoch;
@@ -275,6 +277,8 @@ void file_checks_started(const struct state *state, const struct task *task, uin
                    "version, %" PRIu64,
                    task->name, task->node, contents, objects_contents(&newest));
     const struct promise *promise = promise_of(task->name);
+    /* A key that is created anew starts empty, and has the removed one's files as a version. */
+    if (trader_named(task->name) != NOBODY && promise->stopped_epoch < child->create_index) return;
     if (promise->files_id == child_files_id(child) && !descends_from(contents, promise->stopped))
         world_fail("%s starts on n%u with the contents %" PRIu64 ", but had %" PRIu64
                    " when it was stopped on n%u",
@@ -323,6 +327,7 @@ static void follow_failure(const struct child_record *child, const Brood__ChildS
     coverage_count(COVERED_BOUND_WHILE_RUNNING);
     promise->files_id = child_files_id(child);
     promise->stopped = promise->refused;
+    promise->stopped_epoch = status->epoch;
     promise->stopped_on = promise->refused_on;
 }
 
@@ -339,6 +344,7 @@ static void follow_report(const struct state *state, const Brood__Report *report
             continue;
         promise->files_id = child_files_id(child);
         promise->stopped = promise->written;
+        promise->stopped_epoch = status->epoch;
         promise->stopped_on = promise->written_on;
     }
 }
@@ -579,9 +585,11 @@ static void replace_some(void *data)
     if (lists->len == 0) return;
     EACH_POINTER (const struct named_files, list, lists)
         merge_links(list);
-    /* An upload deletes the state, which the callers of a counter would take for a loss. */
+    /* An upload deletes the state, which the checks of counters and traders would take for a loss.
+     */
     const struct named_files *target = lists->pdata[random_below(RANDOM_FILES, lists->len)];
-    if (!callers_use(target->name)) workload_submit(upload_new(target), NULL, NULL);
+    if (!callers_use(target->name) && trader_named(target->name) == NOBODY)
+        workload_submit(upload_new(target), NULL, NULL);
     workload_submit(loss_new(lists->pdata[random_below(RANDOM_FILES, lists->len)]), NULL, NULL);
 }
 

@@ -22,6 +22,8 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/file_checks.c tests/simulation/file_checks.h \
 	tests/simulation/fake_http_thread.c tests/simulation/fake_http_thread.h http/agents/evictor.c \
 	tests/simulation/http.c tests/simulation/http.h \
+	tests/simulation/inbox_checks.c tests/simulation/inbox_checks.h \
+	tests/simulation/traders.c tests/simulation/traders.h \
 	tests/simulation/kernel.c tests/simulation/kernel.h tests/simulation/kernel_internal.h \
 	tests/simulation/kernel_messages.c tests/simulation/kernel_tasks.c \
 	tests/simulation/key_checks.c tests/simulation/key_checks.h \

@@ -3,12 +3,14 @@
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/kernel_internal.h"
+#include "tests/simulation/traders.h"
 #include <fcntl.h>
 #include <inttypes.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #define READS_LATE (8 * SECOND)
+#define TRACED_BYTES 300 /* of a line */
 
 struct program {
     struct agent_node *node;
@@ -16,9 +18,12 @@ struct program {
     uint64_t habits;  /* a random number */
     int fd, agent_fd; /* the ends of its channel, or -1; the warden would hold the second one */
     uv_poll_t *poll;  /* by which the agent watches its end, or NULL */
+    int poll_events;
     struct channel_reader reader;
-    bool will_read, has_read;
-    unsigned version; /* its state: see state_checks.h */
+    GString *output; /* that its socket has not taken yet */
+    bool will_read, has_read, has_crashed;
+    unsigned version;      /* its state: see state_checks.h */
+    struct trader *trader; /* or NULL; it has a state of its own */
 };
 
 static struct {
@@ -39,6 +44,8 @@ static void program_free(void *data)
     struct program *program = data;
     close_channel(program);
     channel_reader_close(&program->reader);
+    g_string_free(program->output, TRUE);
+    trader_free(program->trader);
     g_free(program);
 }
 
@@ -73,7 +80,8 @@ static const struct task *task_of(const struct program *program)
     return NULL;
 }
 
-void programs_add(struct agent_node *node, const struct warden_identity *identity)
+void programs_add(struct agent_node *node, const struct warden_identity *identity,
+                  char *const *variables)
 {
     if (find(node->number, identity->name, identity->epoch, identity->incarnation) != NULL) return;
     g_autofree char *words = g_strdup_printf("%s/%" PRIu64 "/%u/habits", identity->name,
@@ -82,6 +90,9 @@ void programs_add(struct agent_node *node, const struct warden_identity *identit
     *program = (struct program){
         .node = node, .identity = *identity, .habits = random_of(words), .fd = -1, .agent_fd = -1};
     channel_reader_open(&program->reader);
+    program->output = g_string_new(NULL);
+    program->trader =
+        trader_new(identity->name, g_environ_getenv((char **)variables, "BROOD_HANDOFF") != NULL);
     g_ptr_array_add(programs.all, program);
 }
 
@@ -109,10 +120,34 @@ void programs_end(const struct task *task)
 
 /* ---- what a program does */
 
+static void wake_agent(struct program *program);
+static void wake_programs(const uv_loop_t *loop);
+
+static bool has_input(int fd)
+{
+    char byte;
+    return fd >= 0 && recv(fd, &byte, 1, MSG_PEEK) == 1;
+}
+
+static void flush_output(struct program *program)
+{
+    if (program->output->len == 0 || program->fd < 0) return;
+    ssize_t size = send(program->fd, program->output->str, program->output->len, MSG_NOSIGNAL);
+    if (size < 0 && errno != EAGAIN) g_error("cannot write to a channel: %s", g_strerror(errno));
+    g_string_erase(program->output, 0, MAX(size, 0));
+}
+
 static void poll_channel(void *data)
 {
-    const struct program *program = data;
-    if (program->poll != NULL) program->poll->poll_cb(program->poll, 0, UV_READABLE | UV_WRITABLE);
+    struct program *program = data;
+    uv_poll_t *poll = program->poll;
+    if (poll == NULL) return;
+    poll->poll_cb(poll, 0, UV_READABLE | UV_WRITABLE);
+    if (program->trader == NULL) return;
+    /* Its lines may be more than a socket holds, or than the agent reads at once. */
+    flush_output(program);
+    wake_programs(poll->loop);
+    if ((program->poll_events & UV_READABLE) && has_input(program->agent_fd)) wake_agent(program);
 }
 
 static void wake_agent(struct program *program)
@@ -122,8 +157,7 @@ static void wake_agent(struct program *program)
 
 static void write_line(const struct program *program, const char *line)
 {
-    if (send(program->fd, line, strlen(line), MSG_NOSIGNAL) != (ssize_t)strlen(line))
-        g_error("cannot write to a channel: %s", g_strerror(errno));
+    g_string_append(program->output, line);
 }
 
 /* `members` are further ones of the line, each after a comma. */
@@ -195,7 +229,10 @@ static bool handle_line(const char *text, size_t size, void *data)
     g_autoptr(GArray) lines = channel_line_parse(text, size, &fault);
     if (lines == NULL) g_error("the agent wrote: %s", fault.detail);
     struct channel_line line = g_array_index(lines, struct channel_line, 0);
-    if (strcmp(line.type, "end_handoff") == 0) {
+    size_t written = program->output->len;
+    if (program->trader != NULL) {
+        program->has_crashed = !trader_handle_line(program->trader, &line, program->output);
+    } else if (strcmp(line.type, "end_handoff") == 0) {
         coverage_count(COVERED_HANDOFF_DELIVERED);
         program->version = (unsigned)strtoul(line.state.text, NULL, 10);
     } else if (strcmp(line.type, "message") == 0) {
@@ -208,9 +245,11 @@ static bool handle_line(const char *text, size_t size, void *data)
     } else if (line.id != 0) {
         handle_handoff(program, &line);
     }
-    trace("n%u: %s reads %.*s, and has version %u", program->node->number, program->identity.name,
-          (int)size, text, program->version);
-    return true;
+    trace("n%u: %s reads %.*s, and writes %.*s", program->node->number, program->identity.name,
+          (int)MIN(size, TRACED_BYTES), text,
+          (int)MIN(strcspn(program->output->str + written, "\n"), TRACED_BYTES),
+          program->output->str + written);
+    return !program->has_crashed;
 }
 
 static void read_channel(void *data)
@@ -224,13 +263,35 @@ static void read_channel(void *data)
     }
     program->will_read = false;
     program->has_read = true;
-    for (;;) {
+    while (!program->has_crashed) {
         char bytes[4096];
         ssize_t size = read(program->fd, bytes, sizeof bytes);
         if (size <= 0) break;
         channel_reader_feed(&program->reader, bytes, (size_t)size, handle_line, program);
     }
+    flush_output(program);
     wake_agent(program);
+    if (program->has_crashed) kernel_crash(program->node->kernel, program->identity.name);
+}
+
+bool programs_prompt(const char *name)
+{
+    EACH_POINTER (struct program, program, programs.all) {
+        if (program->fd < 0 || strcmp(program->identity.name, name) != 0) continue;
+        const struct task *task = task_of(program);
+        if (task == NULL || task->dying || !task->executed || program->node->machine.suspended ||
+            program->has_crashed)
+            continue;
+        size_t written = program->output->len;
+        trader_begin_business(program->trader, program->output);
+        trace("n%u: %s writes %.*s", program->node->number, name,
+              (int)MIN(strcspn(program->output->str + written, "\n"), TRACED_BYTES),
+              program->output->str + written);
+        flush_output(program);
+        wake_agent(program);
+        return true;
+    }
+    return false;
 }
 
 /* Some programs are slow to start, and any may stall for longer than a call's timeout. */
@@ -244,10 +305,9 @@ static moment draw_delay(const struct program *program)
 static void wake_programs(const uv_loop_t *loop)
 {
     EACH_POINTER (struct program, program, programs.all) {
-        char byte;
         if (program->fd < 0 || program->will_read || &program->node->agent != loop_process(loop))
             continue;
-        if (recv(program->fd, &byte, 1, MSG_PEEK) != 1) continue;
+        if (!has_input(program->fd)) continue;
         program->will_read = true;
         world_in(draw_delay(program), NULL, read_channel, NULL, program);
     }
@@ -265,7 +325,7 @@ int uv_poll_init(uv_loop_t *loop, uv_poll_t *poll, int fd)
 int uv_poll_start(uv_poll_t *poll, int events, uv_poll_cb callback)
 {
     struct program *program = poll->u.reserved[0];
-    (void)events;
+    program->poll_events = events;
     poll->poll_cb = callback;
     program->poll = poll;
     wake_agent(program); /* for what the previous agent has not read */

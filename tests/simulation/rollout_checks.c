@@ -562,8 +562,9 @@ static void check_step(const struct state *state, const struct step *step)
     moment stable = (moment)step->change->update->stable_ms * MILLISECOND;
     bool passes = step->state == STEP(DONE) && step->since_index == state_index(state);
     if (revision_count(step->change->to) == COUNT_ON_DEMAND &&
-        (child == NULL || child->desired == BROOD__DESIRED__DESIRED_STOPPED))
-        return; /* it was deleted, or sleeps */
+        (child == NULL || child->desired == BROOD__DESIRED__DESIRED_STOPPED ||
+         (child->node == NULL && child->inbox != NULL)))
+        return; /* it was deleted, sleeps, or was woken by its inbox as it fell asleep */
     if (child == NULL && rollout_layer(step->change->rollout) == LAYER_OPERATION)
         return; /* a release has removed it */
     if (passes && step->action != STEP_ACTION(DELETE) &&

@@ -14,6 +14,7 @@
 #include "tests/simulation/recovery.h"
 #include "tests/simulation/rollouts.h"
 #include "tests/simulation/server.h"
+#include "tests/simulation/traders.h"
 #include "tests/simulation/version_checks.h"
 #include "tests/simulation/workload.h"
 #include <string.h>
@@ -77,6 +78,7 @@ static void open_world(const struct setting *setting, const char *scratch)
     checks_open(&setting->checks);
     programs_open();
     callers_open();
+    traders_open();
     copy_jobs_open();
     fake_agent_links_open();
     servers_open(&setting->servers);
@@ -105,6 +107,7 @@ static void close_world(void)
     world_close();
     fake_agent_links_close();
     copy_jobs_close();
+    traders_close();
     callers_close();
     programs_close();
     checks_close();
@@ -158,6 +161,7 @@ static void assist_all(void)
     recovery_assist(server_state(leader));
     rollouts_assist(server_state(leader));
     callers_assist(server_state(leader));
+    traders_assist(server_state(leader));
     EACH_NODE (node, server_state(leader), NULL)
         assist_node(node);
 }
@@ -279,6 +283,7 @@ struct run_result run_seed(const struct run_options *options)
     /* In a gentle world, no crash of an agent may restart a process. */
     if (options->seed % 3 == 0 && !setting.faults.gentle)
         callers_begin(setting.faults.until, is_crowded);
+    if (options->seed % 6 == 2 && !setting.faults.gentle) traders_begin(setting.faults.until);
     run_until(setting.faults.until);
     while (world_failure() == NULL && faults_active() > 0)
         run_until(world_now() + POLL_INTERVAL);

@@ -4,6 +4,7 @@
 #include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
+#include "tests/simulation/inbox_checks.h"
 #include "tests/simulation/version_checks.h"
 #include "tests/simulation/world.h"
 #include <string.h>
@@ -229,6 +230,7 @@ static void follow_write(const struct state *state, const Brood__StateRequest *r
                          const Brood__StateResponse *response)
 {
     if (request->change == NULL || request->change->text == NULL) return;
+    if (trader_named(request->name) != NOBODY) return; /* its states are deeds */
     if (response->refusal != BROOD__STATE_RESPONSE__REFUSAL__NONE) {
         coverage_count(COVERED_WRITE_FENCED);
         return;

@@ -174,6 +174,7 @@ static char *describe(const Brood__Command *command)
         return json_encode_text(&command->put_cluster->base, NULL);
     case BROOD__COMMAND__KIND_APPLY_MANIFEST:
     case BROOD__COMMAND__KIND_ROLLOUT_REQUEST:
+    case BROOD__COMMAND__KIND_INBOX_REQUEST:
     case BROOD__COMMAND__KIND_KEY_REQUEST:
     case BROOD__COMMAND__KIND_MERGE_LINKS:
     case BROOD__COMMAND__KIND_REPLACE_FILES:

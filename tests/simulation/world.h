@@ -26,6 +26,7 @@ enum random_stream {
     RANDOM_SERVERS,
     RANDOM_CALLS,
     RANDOM_FILES,
+    RANDOM_LETTERS,
     RANDOM_STREAMS
 };
 /* Below `limit`, which is not 0. */
