@@ -8,8 +8,8 @@ request with any of these members, and carry them out in this order:
     at_alarm   sets an alarm whose handler carries out this request
     send       sends these messages, each {"to", "key", "body"}
     delete     deletes the key
-    call       awaits such a call, adds `then_add`, and replies with the total and the result. It may
-               have `timeout_ms` and `read`. If its effect is in doubt, the reply has `delivered`
+    call       awaits such a call, adds `then_add`, and replies with the total and the result; with
+               `delivered` if its effect is in doubt. It may have `timeout_ms` and `read`
     if_refused "refund" takes `add` back, and "die" exits; otherwise the handler fails
     fail       "refuse" or "exception"
 
