@@ -1,12 +1,13 @@
 /* inbox_requests.c — an operator's requests to retry or drop messages. */
 #include "lib/base/message.h"
-#include "lib/model/limits.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/inbox_delivery.h"
 #include "raft_fsm/store/keys.h"
 #include <inttypes.h>
 
+/* A request for a service ends with the inbox that reaches one of these. */
 #define CHILDREN_PER_REQUEST 256
+#define MESSAGES_PER_REQUEST 8192
 
 static bool drops(const Brood__InboxRequest *command)
 {
@@ -33,7 +34,8 @@ static const char *find_obstacle(const Brood__InboxRequest *command,
     if (inbox_message_is_troubled(message)) return NULL;
     if (!drops(command)) return "it has not failed, and is waiting for its turn";
     /* Without it, a process could wait for ever, or assume that its message has arrived. */
-    if (message->from == NULL) return "it tells the child what has become of its own message";
+    if (message->from == NULL || !inbox_can_drop(message))
+        return "it tells the child what has become of its own message";
     return NULL;
 }
 
@@ -55,8 +57,10 @@ static bool check_message(const struct state *state, const Brood__InboxRequest *
                      drops(command) ? "drop" : "retry", command->index, command->number, obstacle);
 }
 
-/* Returns copies of the names whose inboxes the request is about. */
-static GPtrArray *list_children(const struct state *state, const Brood__InboxRequest *command)
+/* Returns copies of the names whose inboxes the request is about. Sets `*has_more` if it leaves
+ * some to the next request. */
+static GPtrArray *list_children(const struct state *state, const Brood__InboxRequest *command,
+                                bool *has_more)
 {
     GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
     if (names_child(state, command)) {
@@ -66,8 +70,14 @@ static GPtrArray *list_children(const struct state *state, const Brood__InboxReq
     const struct workload_inboxes *inboxes = state_workload_inboxes(state, command->name);
     if (inboxes == NULL) return names;
     struct record_walk walk = walk_tree(inboxes->troubled, command->after, walk_next_key);
-    while (names->len < CHILDREN_PER_REQUEST && walk.position != NULL)
-        g_ptr_array_add(names, g_strdup(walk.next(&walk)));
+    size_t messages = 0;
+    while (walk.position != NULL && names->len < CHILDREN_PER_REQUEST &&
+           messages < MESSAGES_PER_REQUEST) {
+        const char *name = walk.next(&walk);
+        messages += inbox_count(state_inbox(state, name));
+        g_ptr_array_add(names, g_strdup(name));
+    }
+    *has_more = walk.position != NULL;
     return names;
 }
 
@@ -88,12 +98,12 @@ bool check_inbox_request(const struct state *state, const Brood__InboxRequest *c
     if (!names_child(state, command) && state_workload(state, command->name) == NULL)
         return state_no_child(state, command->name, "", &result->fault);
     if (command->has_index && !check_message(state, command, &result->fault)) return false;
-    g_autoptr(GPtrArray) names = list_children(state, command);
+    bool has_more = false;
+    g_autoptr(GPtrArray) names = list_children(state, command, &has_more);
     Brood__InboxChange *change = message_new(&brood__inbox_change__descriptor);
     EACH_POINTER (const char, name, names)
         change->count += count_messages(state, command, name);
-    if (names->len == CHILDREN_PER_REQUEST)
-        change->next_cursor = g_strdup(names->pdata[names->len - 1]);
+    if (has_more) change->next_cursor = g_strdup(names->pdata[names->len - 1]);
     result->inbox_change = change;
     result->changed = change->count > 0;
     return true;
@@ -117,7 +127,8 @@ void apply_inbox_request(struct state *state, const Brood__InboxRequest *command
                          struct apply_result *result)
 {
     if (!check_inbox_request(state, command, result)) return;
-    g_autoptr(GPtrArray) names = list_children(state, command);
+    bool has_more = false;
+    g_autoptr(GPtrArray) names = list_children(state, command, &has_more);
     EACH_POINTER (const char, name, names)
         change_inbox(state, command, name);
 }

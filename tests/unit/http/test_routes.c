@@ -37,6 +37,7 @@ START_TEST(every_blocking_route_declares_its_interest)
          * name is resolved only once. Downloads, searches and machines do not block either. */
         bool is_polled = routes.rows[i].cannot_forward ||
                          g_str_has_suffix(routes.rows[i].pattern, "/state") ||
+                         g_str_has_suffix(routes.rows[i].pattern, "/inbox") ||
                          g_str_equal(routes.rows[i].pattern, "/v1/problems") ||
                          g_str_equal(routes.rows[i].pattern, "/v1/status") ||
                          g_str_equal(routes.rows[i].pattern, "/v1/resolve") ||

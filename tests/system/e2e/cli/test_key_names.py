@@ -48,6 +48,7 @@ WORKS = {
     "child files ls": ("{}", "VERSION", "VERSION", None),
     "child files put": ("{} {file} --replace", "{}: files stored", "{}: files stored", None),
     "child files restore": ("{} {version}", "{}: ", "{}: ", None),
+    "child inbox": ("{} --retry all", "{}: 0 messages", "{}: 0 messages", None),
     "child move": ("{}", "{}: running", REFUSED, None),
     "child send": ("{} null --timeout 60s", "{}: sent", "{}: sent", AWAKE),
     "child signal": ("{} HUP", "{}: SIGHUP sent", REFUSED, None),
