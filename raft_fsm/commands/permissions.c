@@ -673,6 +673,12 @@ static bool may_request_one(struct auth_context *auth, const Brood__WorkloadRequ
         if (workload == NULL) return may_alter(auth, name);
         return may_write(auth, name, workload->wanted->spec) &&
                may_use_secrets(auth, workload->wanted->spec->application, name, request->spec);
+    case BROOD__WORKLOAD_REQUEST__KIND__RESTART:
+        if (!access_name(auth->state, auth->token, OPERATE, name, auth->fault)) return false;
+        /* If its first release has not created the child, a restart would carry that out. */
+        return workload == NULL || workload->wanted->count != COUNT_SINGLE ||
+               state_child(auth->state, name) != NULL ||
+               may_write(auth, name, workload->wanted->spec);
     default: return access_name(auth->state, auth->token, OPERATE, name, auth->fault);
     }
 }
