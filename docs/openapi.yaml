@@ -226,7 +226,6 @@ paths:
         - {"name": "to", "in": "query", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "query", "schema": {"type": "string"}}
         - {"name": "timeout_ms", "in": "query", "schema": {"type": "integer", "format": "int64", "default": 5000, "minimum": 1, "maximum": 600000}}
-        - {"name": "since_s", "in": "query", "description": "When an earlier attempt may have been delivered, in seconds since 1970. The call gets 410 if the recipient has forgotten keys since then", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 4294967295}}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
