@@ -8,6 +8,9 @@
  * number that identifies the call; its increment is stored only by a hand-off. Some values of
  * $VERSION make the program crash.
  *
+ * With each "add", the key `payer` also sends "paid-COUNT" to the key `payee`, which takes that
+ * count. It crashes instead while the file JOURNAL.broken exists.
+ *
  * All counters append lines "EVENT KEY PID NODE COUNT DETAIL" to JOURNAL. Each holds a lock on
  * JOURNAL.KEY while it lives, and records "overlap" if another process holds it.
  * tests/lib/counters.py reads them. */
@@ -25,6 +28,7 @@
 enum { REMINDER_S = 4 };
 
 static int journal;
+static char broken_path[PATH_MAX];
 static long long count, alarm_at_ms;
 
 static const char *variable(const char *name)
@@ -72,6 +76,22 @@ static void reply_and_store(int channel, const char *line)
     reply(channel, line, fields);
 }
 
+static void reply_and_pay(int channel, const char *line)
+{
+    dprintf(channel,
+            "[{\"type\":\"send\",\"to\":\"counter\",\"key\":\"payee\",\"body\":\"paid-%lld\","
+            "\"calls\":[]},{\"type\":\"reply\",\"id\":%s,\"body\":%lld,\"state\":%lld}]\n",
+            count, field(line, "\"id\""), count, count);
+}
+
+static void take_payment(int channel, const char *line, const char *number)
+{
+    if (access(broken_path, F_OK) == 0) errx(1, "%s exists", broken_path);
+    record("paid", number);
+    count = strtoll(number, NULL, 10);
+    reply_and_store(channel, line);
+}
+
 static void handle_call(int channel, const char *line)
 {
     crash_in_version("crashes-on-calls");
@@ -80,7 +100,10 @@ static void handle_call(int channel, const char *line)
     if (strcmp(body, "add") == 0) {
         count++;
         record("add", "-");
-        reply_and_store(channel, line);
+        if (strcmp(variable("BROOD_KEY"), "payer") == 0) reply_and_pay(channel, line);
+        else reply_and_store(channel, line);
+    } else if (strncmp(body, "paid-", strlen("paid-")) == 0) {
+        take_payment(channel, line, body + strlen("paid-"));
     } else if (strcmp(body, "read") == 0) {
         reply(channel, line, "");
     } else if (strcmp(body, "sleep") == 0) {
@@ -142,6 +165,7 @@ int main(int argc, char **argv)
     journal = open(argv[1], O_WRONLY | O_APPEND | O_CLOEXEC);
     if (journal < 0) err(2, "open %s", argv[1]);
 
+    snprintf(broken_path, sizeof broken_path, "%s.broken", argv[1]);
     char path[PATH_MAX];
     snprintf(path, sizeof path, "%s.%s", argv[1], variable("BROOD_KEY"));
     int lock = open(path, O_RDONLY | O_CREAT | O_CLOEXEC, 0644);

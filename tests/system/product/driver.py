@@ -15,6 +15,7 @@ from tests.system.product.model import (
     LEDGERS,
     MIGRATION,
     NOTES,
+    PAYER,
     SAVED,
     TIMER,
     commit_of,
@@ -23,6 +24,7 @@ from tests.system.product.model import (
 from tests.system.product.users import PROXY_PORT
 
 REMINDER_S = 4  # as in counter.c
+SET_ASIDE = "messages_set_aside"  # the code of that problem
 PATIENCE_S = 150  # longer than brood may take to notice any fault, or to recover from it
 
 
@@ -209,7 +211,7 @@ class Driver:
         if name == COUNTER:
             manifest["command"] = [self.counter, str(self.users.counter_log.path)]
             manifest |= {"env": {"VERSION": service.version}, "channel": True}
-            manifest["handoff_timeout_ms"] = 5000
+            manifest |= {"handoff_timeout_ms": 5000, "may_call": [COUNTER]}
         else:
             manifest["command"] = self.command(service.version)
             # The keys are isolated by default.
@@ -463,6 +465,24 @@ class Driver:
 
     def send_message(self):
         return self.cli(["child", "send", f"{COUNTER}/busy", '"read"', "--timeout=60s"])
+
+    @property
+    def payee_breaker(self):
+        """See counter.c."""
+        return pathlib.Path(f"{self.users.counter_log.path}.broken")
+
+    def pay_broken_payee(self):
+        self.fleet.note(f"$ touch {self.payee_breaker}  # and add to {PAYER}")
+        self.payee_breaker.touch()
+        with self.users.client([], self.model.sound_servers) as client:
+            client.count(PAYER, "add", DEADLINE_S)
+        self.wait(
+            "it is set aside", lambda: SET_ASIDE in [each["code"] for each in self.problems()]
+        )
+
+    def repair_payee(self):
+        self.fleet.note(f"$ rm {self.payee_breaker}")
+        self.payee_breaker.unlink()
 
     def visit_crowd(self, targets, avoiding=None):
         """Each of these users comes once, after the previous one has left."""

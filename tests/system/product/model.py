@@ -54,7 +54,9 @@ class Target(typing.NamedTuple):
     busy     gets requests during every step, as does `web`
     lazy     likewise, but is a counter that stores its count only in a hand-off
     drowsy   gets a request at about the time when it falls asleep
-    sleeper  is put to sleep after each visit, as is the counter `timer`, which has alarms"""
+    sleeper  is put to sleep after each visit, as is the counter `timer`, which has alarms
+    payer    is a busy counter that sends a message with each addition
+    payee    gets these messages, which wake it after each visit"""
 
     service: str
     key: str = NO_KEY
@@ -70,11 +72,14 @@ class Target(typing.NamedTuple):
 
 
 WEB, TIMER = Target("web"), Target(COUNTER, "timer")
+PAYER, PAYEE = Target(COUNTER, "payer"), Target(COUNTER, "payee")
 FIRST_KEYS = [
     *(Target(NOTES, key) for key in ("busy", "drowsy", "sleeper1", "sleeper2", "sleeper3")),
     *(Target(service, key) for service in SAVED for key in ("busy", "sleeper1")),
     *(Target(COUNTER, key) for key in ("busy", "lazy", "sleeper1", "sleeper2")),
     TIMER,
+    PAYER,
+    PAYEE,
 ]
 
 
@@ -95,6 +100,7 @@ class Model:
     waiting: set = empty(set)  # workloads whose release cannot begin
     idle_ms: int | None = None  # what releases of on-demand services usually set
     is_night: bool = False  # nobody uses a key, and all keys are asleep
+    has_set_aside: bool = False  # a message that crashes PAYEE
 
     servers: list = empty(list)  # names of machines; each is a node too
     plain_nodes: list = empty(list)

@@ -8,7 +8,7 @@ import time
 import typing
 
 from tests.lib.harness import wait_until
-from tests.system.product.driver import Reply
+from tests.system.product.driver import SET_ASIDE, Reply
 from tests.system.product.faults import FaultDriver
 from tests.system.product.journal import workload_of
 from tests.system.product.model import (
@@ -17,6 +17,7 @@ from tests.system.product.model import (
     MIGRATION,
     NO_SECRET,
     NOTES,
+    PAYEE,
     SAVED,
     SERVICES,
     TIMER,
@@ -521,6 +522,20 @@ def every_alarm_fires(seen):
         users.reminders = 0
 
 
+def every_message_arrives(seen):
+    """Likewise without a visit."""
+    if missing := seen.users.await_payments(seen.after):
+        yield Violation(f"{missing} messages have not arrived", PAYEE)
+
+
+def messages_take_effect_once_and_in_order(seen):
+    """A restore may return the sender and the recipient to different moments."""
+    for record in seen.users.records:
+        if record.event == "paid" and not seen.step.rewinds:
+            if int(record.detail) != int(record.count) + 1:
+                yield Violation(f"message {record.detail} follows {record.count}", PAYEE)
+
+
 # ---------------------------------------------------------------- the status and the machines
 
 
@@ -552,6 +567,11 @@ def an_ordinary_operation_raises_no_problem(seen):
     for problem in seen.new_problems:
         if not (is_expected(seen, problem) or seen.after.faults):
             yield Violation(f"{problem['code']}: {problem['subject']}: {problem['detail']}")
+
+
+def the_status_reports_exactly_the_messages_that_are_set_aside(seen):
+    problems = [each for each in seen.driver.problems() if each["code"] == SET_ASIDE]
+    assert len(problems) == seen.after.has_set_aside, problems
 
 
 def no_daemon_has_crashed(seen):
@@ -613,6 +633,8 @@ INVARIANTS = [
     visits_reach_the_requested_version,
     nothing_acknowledged_is_lost,
     a_planned_stop_keeps_a_count_that_is_handed_off,
+    messages_take_effect_once_and_in_order,
+    the_status_reports_exactly_the_messages_that_are_set_aside,
     an_ordinary_operation_raises_no_problem,
 ]
 

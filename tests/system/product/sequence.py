@@ -204,7 +204,7 @@ class Sequence:
         users.read()
         seen.requests = list(users.requests)
         seen.homes = {target: users.home(target) for target in model.targets}
-        found = violations([properties.every_alarm_fires], seen)
+        found = violations([properties.every_alarm_fires, properties.every_message_arrives], seen)
         seen.histories = self.driver.histories(seen.histories_before)
         if seen.step.rewinds:
             seen.histories_before = seen.histories

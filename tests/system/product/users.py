@@ -18,7 +18,17 @@ from tests.lib.harness import DEADLINE_S, process_alive, wait_until
 from tests.lib.programs import UNREACHABLE, send_request
 from tests.system.product.fleet import set_timeout
 from tests.system.product.journal import NO_KEY, Log
-from tests.system.product.model import ANY, COUNTER, LEDGERS, NOTES, TIMER, WEB, Target
+from tests.system.product.model import (
+    ANY,
+    COUNTER,
+    LEDGERS,
+    NOTES,
+    PAYEE,
+    PAYER,
+    TIMER,
+    WEB,
+    Target,
+)
 
 PROXY_PORT = 4780
 PAUSE_S = 0.1  # between a user's requests, on average
@@ -120,6 +130,8 @@ class Client:
         request = self.call(target, f'"{operation.kind}"', seconds, key)
         if request.has_succeeded:
             operation.ended, operation.count = time.monotonic(), request.json
+            if target == PAYER:
+                self.users.payments.add(request.json)
         return request
 
     def count(self, target, kind, seconds):
@@ -151,7 +163,7 @@ class Client:
             return min(requests, key=lambda request: request.has_succeeded)
         if target.service != COUNTER:
             return self.page(target, seconds)
-        if target == TIMER:
+        if target in (TIMER, PAYEE):
             return self.call(target, '"read"', seconds)
         if not is_durable(target):
             return self.use(target, seconds)
@@ -186,11 +198,13 @@ def notes_in(text):
 
 def is_durable(target):
     """Whether it is a counter that stores its count with each reply."""
-    return target.service == COUNTER and target.key != "lazy" and target != TIMER
+    return target.service == COUNTER and target.key != "lazy" and target not in (TIMER, PAYEE)
 
 
 def is_sleeper(model, target):
-    return target != WEB and (model.is_night or target.key.startswith(("sleeper", "timer")))
+    return target != WEB and (
+        model.is_night or target.key.startswith(("sleeper", "timer", "payee"))
+    )
 
 
 class Users:
@@ -216,6 +230,8 @@ class Users:
         self.deliveries = {}  # the record of each call to the lazy counter, by its id
         self.undelivered = set()  # ids of the calls that brood has denied delivering
         self.reminders, self.reminders_due = 0, 0  # of TIMER: how many have not fired, and when
+        # The counts that PAYER has shown, and the last one that PAYEE has got from it.
+        self.payments, self.last_payment = {0}, 0
 
     def new_id(self):
         return str(next(self.ids))
@@ -236,6 +252,20 @@ class Users:
                 self.counters[Target(COUNTER, record.key)] = record
             elif record.event == "alarm":
                 self.reminders = max(0, self.reminders - 1)
+            elif record.event == "paid":
+                self.last_payment = int(record.detail)
+
+    def await_payments(self, model):
+        """Returns how many acknowledged messages have not arrived in time, although they could."""
+
+        def missing():
+            self.read()
+            is_possible = PAYEE in model.targets and not model.has_set_aside
+            return max(0, max(self.payments) - self.last_payment) * is_possible
+
+        with contextlib.suppress(AssertionError):
+            wait_until("", lambda: not missing(), RECOVERY_S * self.fleet.slow)
+        return missing()
 
     def process(self, target):
         """The latest process of a key, or None. It has a `pid` and a `node`."""
@@ -260,6 +290,8 @@ class Users:
 
     def discard(self, labels):
         """Forgets what the targets with these labels have acknowledged."""
+        if PAYER.labels & set(labels):
+            self.payments = {0}
         for target in {*self.acknowledged, *self.counts, *self.histories, *self.journal.workers}:
             if Target(*target).labels & set(labels):
                 self.acknowledged.pop(target, None)
@@ -374,7 +406,9 @@ class Users:
             if falls_asleep and request.has_succeeded:
                 wait_until(f"{target} has exited", lambda: not process_alive(process.pid))
 
-        self.for_each(model, targets, leave)
+        self.for_each(model, [target for target in targets if target != PAYEE], leave)
+        self.await_payments(model)  # or they would wake it again
+        self.for_each(model, [target for target in targets if target == PAYEE], leave)
         self.read()
 
     def audit(self, target, visit):
@@ -387,6 +421,9 @@ class Users:
                 return linearizability_violation(history, first)
             least = self.least_counts.pop(target, None) or 0
             return visit.json < least and f"its count is {visit.json}, but was {least}"
+        if target == PAYEE:
+            former, self.counts[target] = self.counts[target], visit.json
+            return visit.json < (former or 0) and f"its count is {visit.json}, but was {former}"
         if target == TIMER:
             former, self.counts[target] = self.counts[target], visit.json
             is_wrong = visit.json < 0 and visit.json != former

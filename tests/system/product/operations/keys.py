@@ -7,6 +7,7 @@ from tests.system.product.model import (
     DRAFTS,
     FIRST_KEYS,
     NOTES,
+    PAYEE,
     SAVED,
     SERVICES,
     Service,
@@ -209,10 +210,25 @@ def send_a_message(model, dice):
     yield Step(call("send_message"))
 
 
+def set_a_message_aside(model, dice):
+    """The key goes on serving its visitors, and later messages wait behind that one."""
+    model.has_set_aside = True
+    yield Step(call("pay_broken_payee"), None, may_fail=[str(PAYEE)])
+    yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.7)
+    yield Step(call("repair_payee"), None)
+    model.has_set_aside = False
+
+
 @operation(Kind.KEYS, "child inbox")
-def retry_all_messages(model, dice):
-    """Nobody may notice that, if none has failed."""
-    yield Step(brood("child", "inbox", COUNTER, "--retry=all"))
+def retry_a_message_that_has_crashed_its_key(model, dice):
+    yield from set_a_message_aside(model, dice)
+    yield Step(brood("child inbox", COUNTER, "--retry=all"))
+
+
+@operation(Kind.KEYS)
+def release_for_a_message_that_has_crashed_its_key(model, dice):
+    yield from set_a_message_aside(model, dice)
+    yield deploy_service(model, COUNTER, is_hurried=True)
 
 
 @operation(Kind.KEYS | Kind.CRASH)
