@@ -2,7 +2,9 @@
 #include "cli/commands/machines.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/pages.h"
 #include "cli/wait/wait.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
 #include <stdio.h>
 
@@ -40,12 +42,23 @@ const struct command machines_command = {
     .data = &(const struct listing){.path = "/v1/machines", .columns = &machine_columns},
 };
 
+static GPtrArray *list_machines(struct api *api, struct api_response *response)
+{
+    return pages_get(api, "/v1/machines", &brood__cluster_machine__descriptor, response);
+}
+
+static const Brood__ClusterMachine *find_machine(const GPtrArray *machines, const char *name)
+{
+    EACH_POINTER (const Brood__ClusterMachine, machine, machines)
+        if (g_str_equal(machine->name, name)) return machine;
+    return NULL;
+}
+
 void machine_print_remains(struct api *api, const char *name)
 {
     g_auto(api_response) response = {0};
-    if (!api_call(api, "GET", "/v1/machines/{}", name, NULL, &response)) return;
-    message_autofree Brood__ClusterMachine *machine =
-        api_decode(&response, &brood__cluster_machine__descriptor);
+    g_autoptr(GPtrArray) machines = list_machines(api, &response);
+    const Brood__ClusterMachine *machine = machines != NULL ? find_machine(machines, name) : NULL;
     if (machine == NULL || machine->removing) return;
     const char *remains = "is still listed as a node";
     if (machine->has_server) remains = "is still a server, with the cluster's keys";
@@ -131,14 +144,14 @@ static int refuse_own_removal(struct api *api, const char *name)
 static int plan_removals(const struct invocation *call, struct wait *waits)
 {
     uint64_t own_server = read_own_server(call->api);
+    g_auto(api_response) response = {0};
+    g_autoptr(GPtrArray) machines = list_machines(call->api, &response);
+    if (machines == NULL) return api_fail(&response);
     int front = 0, back = call->count - 1;
     for (int i = 0; i < call->count; i++) {
         const char *name = call->arguments[i];
-        g_auto(api_response) response = {0};
-        api_call(call->api, "GET", "/v1/machines/{}", name, NULL, &response);
-        message_autofree Brood__ClusterMachine *machine =
-            api_decode(&response, &brood__cluster_machine__descriptor);
-        if (machine == NULL) return api_fail(&response);
+        const Brood__ClusterMachine *machine = find_machine(machines, name);
+        if (machine == NULL) return command_fail(EXIT_NOT_FOUND, "machine '%s' not found", name);
         bool is_own = own_server != 0 && machine->server == own_server;
         if (is_own && !wait_options.no_wait) return refuse_own_removal(call->api, name);
         struct wait wait = {.goal = GOAL_MACHINE_REMOVED,
