@@ -54,9 +54,10 @@ struct connection {
     unsigned cut_off;      /* see channels_take_cut_off */
     const char *last_type; /* of the last line that was queued */
     bool warned;
-    bool is_suspended; /* see channel_suspend_reading */
-    int events;        /* that `poll` watches */
-    bool blocked;      /* the socket is full */
+    bool is_suspended;      /* see channel_suspend_reading */
+    int events;             /* that `poll` watches */
+    bool blocked;           /* the socket is full */
+    bool has_queued_result; /* since `outgoing` was last empty */
     uint64_t written_bytes;
     uint64_t unread_bytes; /* at least so many of the last ones will never be read */
     GQueue outgoing;       /* struct outgoing */
@@ -276,7 +277,9 @@ static void store_mark(struct connection *connection)
 {
     const GString *rest = connection->reader.rest;
     bool has_partial_state = channel_text_mentions_state(rest->str, rest->len, true);
-    enum channel_mark mark = has_partial_state ? MARK_DIRTY : connection->mark;
+    /* The next agent could not repeat it, and the process would wait forever. */
+    bool owes_result = connection->blocked && connection->has_queued_result;
+    enum channel_mark mark = has_partial_state || owes_result ? MARK_DIRTY : connection->mark;
     if (mark == connection->stored_mark) return;
     int fd = connection->original_fd >= 0 ? connection->original_fd : connection->fd;
     if (setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &(int){(int)mark}, sizeof(int)) != 0)
@@ -350,7 +353,8 @@ static struct channel_call *find_answered(const struct connection *connection,
 
 static enum line_role role_of(const struct channel_line *line, const struct channel_call *answered)
 {
-    if (answered != NULL && answered->responses == NULL) return LINE_REPLY;
+    if (answered != NULL && answered->responses == NULL)
+        return answered->awaited == AWAITS_NOTHING ? LINE_LATE_REPLY : LINE_REPLY;
     if (answered != NULL)
         return answered->is_handoff && strcmp(line->type, "ignore") != 0 ? LINE_HANDOFF
                                                                          : LINE_OTHER;
@@ -497,10 +501,13 @@ static void write_some(struct connection *connection)
         ssize_t written = sendmsg(connection->fd, &message, MSG_DONTWAIT | MSG_NOSIGNAL);
         if (written < 0) {
             connection->blocked = errno != EPIPE;
-            return;
+            break;
         }
         mark_written(connection, (size_t)written);
     }
+    if (!connection->has_queued_result) return;
+    connection->has_queued_result = !g_queue_is_empty(&connection->outgoing);
+    store_mark(connection);
 }
 
 void channels_flush(struct channels *channels)
@@ -896,6 +903,8 @@ void channel_return(struct channels *channels, const struct channel_origin *orig
     if (key == NULL) return;
     connection->active_ms = clock_boot_ms();
     enqueue(connection, "result", channel_line_make("result", origin->id, key, value));
+    connection->has_queued_result = true;
+    store_mark(connection);
 }
 
 void channel_confirm_write(struct channels *channels, const struct channel_origin *origin)

@@ -196,8 +196,9 @@ static void follow_reading(struct entry *entry)
     bool is_saving = entry->files_save != NULL && has_pending_changes(entry);
     bool is_about_to_send = entry->unsent.data != NULL && entry->states->has_leader;
     bool awaits_files = entry->changes_save != 0 && (is_saving || is_about_to_send);
-    channel_suspend_reading(entry->states->channels, entry->name,
-                            awaits_files || state_writer_is_backed_up(entry->writer));
+    /* A stop needs the response to its hand-off, with which a full inbox takes the messages. */
+    bool awaits_room = state_writer_is_backed_up(entry->writer) && !is_told_to_stop(entry);
+    channel_suspend_reading(entry->states->channels, entry->name, awaits_files || awaits_room);
 }
 
 /* The waits that do not time out, and the changes, are served by a later save. */
@@ -552,10 +553,24 @@ void states_load(struct states *states, const Brood__Assignments *assignments)
     }
 }
 
+static void take_arrivals(const Brood__Assignments *assignments, void *states)
+{
+    EACH_REPEATED (const Brood__StateResponse, pushed, assignments, states) {
+        struct entry *entry =
+            pushed->name != NULL ? find_entry(states, pushed->name, pushed->epoch) : NULL;
+        if (entry == NULL) continue;
+        Brood__StateResponse arrivals = *pushed;
+        arrivals.stored = NULL;
+        state_writer_load(entry->writer, &arrivals);
+        update_and_report(entry);
+    }
+}
+
 void states_review(struct states *states, const char *name)
 {
     struct entry *entry = g_hash_table_lookup(states->entries, name);
-    if (entry == NULL || entry->deliveries_ms == UINT64_MAX) return;
+    if (entry == NULL) return;
+    if (entry->deliveries_ms == UINT64_MAX && !state_writer_is_held(entry->writer)) return;
     entry->deliveries_ms = 0;
     deadline_set(&entry->timer, clock_boot_ms() + 1); /* its own timer may be the cause */
 }
@@ -820,7 +835,8 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
         Brood__StateRequest *request = state_writer_begin_request(entry->writer);
         request->name = g_strdup(entry->name);
         MESSAGE_SET(request, epoch, entry->epoch);
-        *bytes += brood__state_request__get_packed_size(request);
+        size_t packed_bytes = brood__state_request__get_packed_size(request);
+        *bytes += MAX(mail_bytes, packed_bytes);
         g_ptr_array_add(states->requests, request);
         entry->is_in_flight = true;
         set_unsent(entry, false);
@@ -936,8 +952,9 @@ struct states *states_open(uv_loop_t *loop, struct channels *channels,
                               .session = session,
                               .saves = saves,
                               .hooks = *hooks};
-    session_carry_writes(session, (struct report_writes){states, are_waiting, begin_report,
-                                                         end_report, fail_report, begin_session});
+    session_carry_writes(session,
+                         (struct report_writes){states, are_waiting, begin_report, end_report,
+                                                fail_report, begin_session, take_arrivals});
     states->entries = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, entry_free);
     states->requests = g_ptr_array_new_with_free_func(message_free);
     deadline_open(&states->timer, loop, call_back, states);

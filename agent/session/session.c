@@ -212,6 +212,10 @@ static void on_assignments(struct request_slot *slot, struct call_response *resp
         request_slot_schedule(slot,
                               clock_boot_ms() - slot->sent_ms < POLL_PAUSE_MS ? POLL_PAUSE_MS : 0);
     } else if (!is_usable(session, assignments)) {
+        /* Otherwise a node whose reports follow each other closely would get no messages. */
+        if (assignments->session == session->id && assignments->index > session->index &&
+            session->writes.take_arrivals != NULL)
+            session->writes.take_arrivals(assignments, session->writes.data);
         poll_after_stale_response(session, assignments->index);
     } else {
         endpoints_succeeded(slot->endpoints);

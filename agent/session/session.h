@@ -56,6 +56,8 @@ struct report_writes {
     void (*fail_report)(bool may_be_applied, void *data);
     /* The node has registered, and no report is in flight. */
     void (*begin_session)(void *data);
+    /* A report has overtaken these assignments, which will be fetched again. */
+    void (*take_arrivals)(const Brood__Assignments *assignments, void *data);
 };
 
 struct session;

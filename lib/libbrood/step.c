@@ -87,8 +87,7 @@ static int handle_refusal(struct brood *brood, const struct brood_callbacks *cal
     brood->error.size = 0;
     libbrood_complete(brood);
     bool has_no_effect = libbrood_ids_contain(&brood->open_calls, event->id);
-    if (!brood->has_failed || !has_no_effect || callbacks->undelivered == NULL)
-        return brood_reply(brood, event, NULL);
+    if (!brood->has_failed || !has_no_effect) return brood_reply(brood, event, NULL);
     restore_state(brood, callbacks);
     return handle_undelivered(brood, callbacks, event);
 }

@@ -200,6 +200,7 @@ static Brood__InboxMessage *response_new(const Brood__InboxMessage *message,
     if (message->reply_address != NULL)
         response->reply_address = message_copy(&message->reply_address->base);
     if (kind == INBOX_KIND(RESULT)) return response;
+    response->application = g_strdup(message->application);
     response->to = g_strdup(message->to);
     response->key = g_strdup(message->key);
     response->body = g_strdup(message->body);
@@ -369,7 +370,8 @@ static bool has_members_of_its_kind(const Brood__InboxMessage *message)
         return has_content && message->from != NULL && message->reply_address != NULL;
     case INBOX_KIND(RESULT):
         return message->from == NULL && message->reply_address != NULL &&
-               (message->body != NULL) != (message->failure != NULL);
+               message->state == INBOX_STATE(WAITING) && message->failures == 0 &&
+               message->crashes == 0 && (message->body != NULL) != (message->failure != NULL);
     case INBOX_KIND(UNDELIVERED):
         return has_content && message->from == NULL && message->failure != NULL;
     default: return false;
@@ -380,6 +382,7 @@ static bool is_valid_message(const Brood__InboxMessage *message)
 {
     return has_members_of_its_kind(message) && (unsigned)message->state <= INBOX_STATE(SET_ASIDE) &&
            message->number < INT32_MAX && is_short_text(message->from, LIMIT_CHILD_NAME_SIZE) &&
+           is_short_text(message->application, INBOX_NAME_BYTES) &&
            is_short_text(message->to, INBOX_NAME_BYTES) &&
            is_short_text(message->key, INBOX_NAME_BYTES) &&
            is_short_text(message->last_error, LIMIT_TEXT_BYTES) &&

@@ -62,10 +62,11 @@
  * do. */
 #define LIMIT_INBOX_BUSY_BYTES (128u * 1024)
 #define LIMIT_INBOX_BYTES (256u * 1024)
-#define LIMIT_SERVICE_INBOX_BYTES (64u * 1024 * 1024) /* the inboxes of a service's keys */
-#define LIMIT_MESSAGE_FAILURES 8                      /* after which a message is set aside */
-#define LIMIT_MESSAGE_CRASHES 3                       /* likewise */
-#define LIMIT_AWAITED_RECIPIENTS 64                   /* that a process is known to wait for */
+#define LIMIT_INBOX_MAX_BYTES (16 * LIMIT_INBOX_BYTES) /* with all exceptions to that */
+#define LIMIT_SERVICE_INBOX_BYTES (64u * 1024 * 1024)  /* the inboxes of a service's keys */
+#define LIMIT_MESSAGE_FAILURES 8                       /* after which a message is set aside */
+#define LIMIT_MESSAGE_CRASHES 3                        /* likewise */
+#define LIMIT_AWAITED_RECIPIENTS 64                    /* that a process is known to wait for */
 /* The most recent receipts of one name's idempotent calls, and their replies. */
 #define LIMIT_RECEIPTS 1000
 #define LIMIT_REPLY_RECEIPT_BYTES (128u * 1024)

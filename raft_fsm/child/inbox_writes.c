@@ -10,7 +10,7 @@
 /* How many times its limit an inbox may hold, before a commit that adds to it is refused. */
 #define ROOM_IN_CYCLE 2   /* its owner waits for the sender, and so cannot make room */
 #define ROOM_TO_PASS_ON 4 /* the same, and the commit removes as much as it adds */
-#define ROOM_AT_MOST 16
+#define ROOM_AT_MOST (LIMIT_INBOX_MAX_BYTES / LIMIT_INBOX_BYTES)
 
 bool inbox_request_check(const Brood__StateRequest *request, struct fault *fault)
 {
@@ -78,29 +78,41 @@ static bool add_operation(struct inbox_write *write, const struct state *state,
 
 /* ------------------------------------------------------------------ limits */
 
+static bool has_message_from(const struct inbox *inbox, const char *sender)
+{
+    EACH_INBOX_MESSAGE (message, inbox)
+        if (g_strcmp0(message->from, sender) == 0) return true;
+    return false;
+}
+
 static bool has_room(const struct state *state, const struct child_record *sender,
                      const char *recipient, bool is_last_chance, bool grows)
 {
     unsigned in_cycle = grows ? ROOM_IN_CYCLE : ROOM_TO_PASS_ON;
-    size_t fill = inbox_size(state_inbox(state, recipient)) / LIMIT_INBOX_BYTES;
+    const struct inbox *inbox = state_inbox(state, recipient);
+    size_t fill = inbox_size(inbox) / LIMIT_INBOX_BYTES;
+    /* What others have piled up, perhaps behind a set-aside message, must not shut this one out. */
+    if (fill > 0 && fill < ROOM_AT_MOST && !has_message_from(inbox, sender->name)) fill = 0;
     uint64_t service_fill = state_service_inbox_bytes(state, recipient) / LIMIT_SERVICE_INBOX_BYTES;
     if (fill == 0 && service_fill == 0) return true;
     if (is_last_chance) return fill < ROOM_AT_MOST && service_fill < ROOM_TO_PASS_ON;
     if (MAX(fill, service_fill) >= in_cycle) return false;
-    /* The keys of a service make room in it only by their commits. */
+    /* The keys of a service make room in it only by their commits, which may go to another one. */
+    if (fill == 0 && !grows) return true;
     g_autofree char *service = key_name_service(recipient);
     if (fill == 0 && g_strcmp0(service, sender->spec->service) == 0) return true;
     return state_waits_for(state, recipient, sender->name);
 }
 
 /* Nothing that comes back is ever refused, so a child that lets it pile up must stop sending. */
-static bool has_room_for_returns(const struct inbox *own)
+static bool has_room_for_returns(const struct inbox *own, const struct inbox *before)
 {
     size_t bytes = 0;
     EACH_INBOX_MESSAGE (message, own)
         if (message->from == NULL && message->state == INBOX_STATE(SET_ASIDE))
             bytes += inbox_message_size(message);
-    return bytes < LIMIT_INBOX_BYTES && inbox_size(own) < ROOM_AT_MOST * LIMIT_INBOX_BYTES;
+    return bytes < LIMIT_INBOX_BYTES &&
+           (inbox_size(own) < LIMIT_INBOX_MAX_BYTES || inbox_size(own) < inbox_size(before));
 }
 
 /* The name, borrowed, of a recipient that has no room; or NULL. */
@@ -143,8 +155,8 @@ Brood__StateResponse__Refusal inbox_write_prepare(struct inbox_write *write,
         sends |= operation->kind == INBOX_OPERATION(SEND);
         if (!add_operation(write, state, child, operation)) return REFUSAL(STALE_INBOX);
     }
-    bool is_own_full = is_last_chance ? inbox_size(write->inbox) >= ROOM_AT_MOST * LIMIT_INBOX_BYTES
-                                      : !has_room_for_returns(write->inbox);
+    bool is_own_full = is_last_chance ? inbox_size(write->inbox) >= LIMIT_INBOX_MAX_BYTES
+                                      : !has_room_for_returns(write->inbox, child->inbox);
     write->full = g_strdup(sends && is_own_full ? child->name
                                                 : find_full(write, state, child, is_last_chance));
     return write->full != NULL ? REFUSAL(INBOX_FULL) : REFUSAL(NONE);

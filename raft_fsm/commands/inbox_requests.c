@@ -34,8 +34,7 @@ static const char *find_obstacle(const Brood__InboxRequest *command,
     if (inbox_message_is_troubled(message)) return NULL;
     if (!drops(command)) return "it has not failed, and is waiting for its turn";
     /* Without it, a process could wait for ever, or assume that its message has arrived. */
-    if (message->from == NULL || !inbox_can_drop(message))
-        return "it tells the child what has become of its own message";
+    if (message->from == NULL) return "it tells the child what has become of its own message";
     return NULL;
 }
 

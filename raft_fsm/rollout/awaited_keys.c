@@ -137,7 +137,7 @@ static void refuse_calls(struct state *state, const struct child_record *worker)
     struct inbox *rest = inbox_copy(worker->inbox);
     EACH_INBOX_MESSAGE (message, worker->inbox) {
         if (!is_overdue_call(message, state->stamp_ms)) continue;
-        state_post(state, letter_new(message->from, inbox_return_new(message, &why)));
+        state_post(state, letter_new_return(name, message, inbox_return_new(message, &why)));
         inbox_remove(rest, message);
     }
     state_change_inbox(state, name, rest, INBOX_EDIT);

@@ -1,5 +1,6 @@
 #include "raft_fsm/rollout/inbox_delivery.h"
 #include "lib/base/compare.h"
+#include "lib/model/limits.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/inboxes_internal.h"
@@ -49,11 +50,12 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
     if (key_exists(state, name)) return true;
     if (!key_check(key_name_key(name), fault)) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
-    if (!parameters_check_new(spec, PARAMETERS_NONE, fault)) return false;
-    if (!key_check_record(state, service, key_name_key(name), fault)) {
+    if (!key_check_record(state, service, key_name_key(name), fault) ||
+        !parameters_check_new(spec, PARAMETERS_NONE, fault)) {
         /* A removed worker that is still stopping keeps them for the next key of its name. */
-        if (fault->code == FAULT_UNAVAILABLE && state_child(state, name) != NULL) return true;
-        if (fault->code != FAULT_THROTTLED || !has_last_copy(letters)) return false;
+        if (fault->code == FAULT_UNAVAILABLE) return state_child(state, name) != NULL;
+        /* The key may be unable to start, but then the status reports it. */
+        if (!has_last_copy(letters)) return false;
     }
     child_create(state, name, service->wanted, &(struct child_origin){.stopped = true});
     return true;
@@ -123,6 +125,33 @@ static void groups_add(GTree *groups, char *name, void *item)
     g_ptr_array_add(group, item);
 }
 
+/* Whether a returned message would reach another application, which has taken its sender's name. */
+static bool is_for_stranger(const struct state *state, const struct letter *letter)
+{
+    const Brood__InboxMessage *message = letter->message;
+    if (message->kind != INBOX_KIND(UNDELIVERED) || message->index != 0) return false;
+    g_autofree char *service_name = key_name_service(letter->to);
+    const struct workload *service =
+        service_name != NULL ? state_service(state, service_name) : NULL;
+    const struct child_record *child = state_child(state, letter->to);
+    const char *owner;
+    if (service != NULL || child != NULL) {
+        owner = (service != NULL ? service->wanted->spec : child->spec)->application;
+    } else {
+        const struct key_table *table = removed_data_table_of(state, letter->to);
+        if (table == NULL) return false;
+        owner = table->head->application;
+    }
+    return strcmp(owner ?: "", message->application ?: "") != 0;
+}
+
+static void keep_original(struct letter *letter, GTree *kept)
+{
+    if (letter->original->last_error == NULL)
+        letter->original->last_error = g_strdup("it could not be returned to its sender");
+    groups_add(kept, letter->origin, letter->original);
+}
+
 static void bounce(struct state *state, struct letter *letter, const struct fault *why, GTree *kept)
 {
     Brood__InboxMessage *message = letter->message;
@@ -132,9 +161,7 @@ static void bounce(struct state *state, struct letter *letter, const struct faul
                                             removed_data_table_of(state, letter->origin) == NULL)) {
         groups_add(kept, letter->to, message);
     } else {
-        if (letter->original->last_error == NULL)
-            letter->original->last_error = g_strdup("it could not be returned to its sender");
-        groups_add(kept, letter->origin, letter->original);
+        keep_original(letter, kept);
     }
 }
 
@@ -158,9 +185,13 @@ static void deliver_group(struct state *state, const char *name, const GPtrArray
     struct fault fault;
     g_autoptr(GPtrArray) messages = g_ptr_array_new();
     bool is_open = open_inbox(state, name, letters, &fault);
+    size_t bytes = inbox_size(state_inbox(state, name));
     EACH_POINTER (struct letter, letter, letters) {
-        if (is_open) g_ptr_array_add(messages, letter->message);
+        /* A removal can return far more than one inbox may hold. */
+        bool overflows = bytes >= LIMIT_INBOX_MAX_BYTES && letter->original != NULL;
+        if (is_open && !overflows) g_ptr_array_add(messages, letter->message);
         else bounce(state, letter, &fault, kept);
+        bytes += inbox_message_size(letter->message);
     }
     if (is_open) append(state, name, messages);
 }
@@ -172,7 +203,8 @@ static void deliver_round(struct state *state, const GPtrArray *letters)
         if (letter->to == NULL) groups_add(kept, letter->origin, letter->original);
         else if (letter->message->kind == INBOX_KIND(RESULT))
             groups_add(results, letter->to, letter->message);
-        else groups_add(addressed, letter->to, letter);
+        else if (!is_for_stranger(state, letter)) groups_add(addressed, letter->to, letter);
+        else if (letter->original != NULL) keep_original(letter, kept);
     }
     EACH_TREE_KEY (const char, name, addressed)
         deliver_group(state, name, g_tree_lookup(addressed, name), kept);
@@ -204,7 +236,11 @@ static void send_again(struct state *state, const char *name, const Brood__Inbox
     state_post(state, letter_new_send(state, sender, &send));
 }
 
-size_t inbox_retry(struct state *state, const char *name, const Brood__InboxMessage *only)
+/* Only an operator sends a returned message again: it may have been dropped or refused for good. */
+enum retrier { BY_RELEASE, BY_OPERATOR };
+
+static size_t retry(struct state *state, const char *name, const Brood__InboxMessage *only,
+                    enum retrier retrier)
 {
     const struct inbox *inbox = state_inbox(state, name);
     g_autoptr(inbox_scope) next = inbox_copy(inbox);
@@ -212,7 +248,8 @@ size_t inbox_retry(struct state *state, const char *name, const Brood__InboxMess
     EACH_INBOX_MESSAGE (message, inbox) {
         if ((only != NULL && message != only) || !inbox_message_is_troubled(message)) continue;
         count += 1;
-        if (message->kind == INBOX_KIND(UNDELIVERED) && message->failures + message->crashes == 0) {
+        if (retrier == BY_OPERATOR && message->kind == INBOX_KIND(UNDELIVERED) &&
+            message->failures + message->crashes == 0) {
             send_again(state, name, message);
             inbox_remove(next, message);
             continue;
@@ -228,9 +265,9 @@ size_t inbox_retry(struct state *state, const char *name, const Brood__InboxMess
     return count;
 }
 
-bool inbox_can_drop(const Brood__InboxMessage *message)
+size_t inbox_retry(struct state *state, const char *name, const Brood__InboxMessage *only)
 {
-    return message->kind != INBOX_KIND(RESULT) && message->state != INBOX_STATE(BEGUN);
+    return retry(state, name, only, BY_OPERATOR);
 }
 
 size_t inbox_drop(struct state *state, const char *name, const Brood__InboxMessage *only)
@@ -241,7 +278,6 @@ size_t inbox_drop(struct state *state, const char *name, const Brood__InboxMessa
     fault_set(&why, FAULT_GONE, "", "an operator has dropped it from the inbox of '%s'", name);
     EACH_INBOX_MESSAGE (message, inbox) {
         if (only != NULL ? message != only : message->state != INBOX_STATE(SET_ASIDE)) continue;
-        g_assert(inbox_can_drop(message));
         if (message->from != NULL)
             state_post(state, letter_new(message->from, inbox_return_new(message, &why)));
         inbox_remove(next, message);
@@ -259,7 +295,7 @@ static void retry_workload(struct state *state, const char *workload)
     EACH_TREE_KEY (const char, name, own->troubled)
         g_ptr_array_add(names, g_strdup(name));
     EACH_POINTER (const char, name, names)
-        inbox_retry(state, name, NULL);
+        retry(state, name, NULL, BY_RELEASE);
 }
 
 /* For g_free; NULL if there is none. */

@@ -18,10 +18,8 @@ void inboxes_advance(struct state *state);
 /* Lets a message that is set aside or failing begin afresh; with NULL, all of them. An UNDELIVERED
  * that its child has refused to handle is sent to its recipient again. */
 size_t inbox_retry(struct state *state, const char *name, const Brood__InboxMessage *only);
-/* Removes a message for which inbox_can_drop is true; with NULL, all that are set aside. Its sender
- * gets it back, if it still can. */
+/* Removes a message that is neither a RESULT nor BEGUN; with NULL, all that are set aside. Its
+ * sender gets it back, if it still can. */
 size_t inbox_drop(struct state *state, const char *name, const Brood__InboxMessage *only);
-/* False for a reply, and for a message whose handler has committed a part of its work. */
-bool inbox_can_drop(const Brood__InboxMessage *message);
 
 #endif

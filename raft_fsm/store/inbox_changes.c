@@ -108,6 +108,7 @@ struct letter *letter_new_send(const struct state *state, const struct child_rec
     Brood__InboxMessage message = BROOD__INBOX_MESSAGE__INIT;
     if (send->reply_address != NULL) MESSAGE_SET(&message, kind, INBOX_KIND(CALL));
     message.from = sender->name;
+    message.application = sender->spec->application;
     message.to = send->to;
     message.key = send->key;
     message.body = send->body;

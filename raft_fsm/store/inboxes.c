@@ -180,11 +180,6 @@ const struct workload_inboxes *state_workload_inboxes(const struct state *state,
     return g_tree_lookup(state->inboxes->workloads, workload);
 }
 
-GTree *state_inboxes_by_workload(const struct state *state)
-{
-    return state->inboxes->workloads;
-}
-
 uint64_t state_service_inbox_bytes(const struct state *state, const char *name)
 {
     g_autofree char *service = key_name_service(name);

@@ -26,8 +26,6 @@ struct workload_inboxes {
 /* NULL if none of its inboxes has a message. */
 const struct workload_inboxes *state_workload_inboxes(const struct state *state,
                                                       const char *workload);
-/* All of them, by the name of the workload. */
-GTree *state_inboxes_by_workload(const struct state *state);
 /* The bytes in the inboxes of all keys of the service to which the key `name` belongs. 0 for any
  * other name. */
 uint64_t state_service_inbox_bytes(const struct state *state, const char *name);

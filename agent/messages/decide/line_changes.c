@@ -5,6 +5,8 @@
 
 #define NAMED_CALLS_MAX (4 * OPEN_CALLS_MAX) /* in one line; each costs a search */
 #define NAME_BYTES_MAX 1024 /* of `to` and `key`, with escapes; the servers check the rest */
+/* No name has it. Unlike the other control characters, it takes one byte in a report. */
+#define INVALID_CHARACTER '\x7f'
 
 static bool is_reply(const struct channel_line *line)
 {
@@ -34,14 +36,15 @@ char *line_changes_read_name(const struct channel_line *line, const char *member
 {
     struct json_text text, plain;
     if (!json_text_member(line->whole, member, &text) || !is_short_string(text)) return NULL;
+    if (json_text_plain_string(text, &plain) && plain.size <= INBOX_NAME_BYTES)
+        return g_strndup(plain.text, plain.size);
     struct fault fault;
-    g_autoptr(cJSON) parsed =
-        json_text_plain_string(text, &plain) ? NULL : json_parse(text.text, text.size, &fault);
-    char *name = parsed != NULL ? g_strndup(parsed->valuestring, INBOX_NAME_BYTES)
-                                : g_strndup(text.text + 1, MIN(text.size - 2, INBOX_NAME_BYTES));
-    const char *valid_end;
-    g_utf8_validate(name, -1, &valid_end);
-    name[valid_end - name] = '\0';
+    g_autoptr(cJSON) parsed = json_parse(text.text, text.size, &fault);
+    if (parsed == NULL || strlen(parsed->valuestring) > INBOX_NAME_BYTES)
+        return g_strdup((char[]){INVALID_CHARACTER, '\0'});
+    char *name = g_strdup(parsed->valuestring);
+    for (char *at = name; *at != '\0'; at++)
+        if (g_ascii_iscntrl(*at)) *at = INVALID_CHARACTER;
     return name;
 }
 

@@ -2,7 +2,10 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 
-#define OPERATION_OVERHEAD_BYTES 8
+/* With this, an operation takes at most twice its size in a report, which is JSON. */
+#define OPERATION_OVERHEAD_BYTES 64
+/* What a load counts for, because its response may have a full inbox. */
+#define LOAD_BYTES (LIMIT_REPORT_BYTES / 16)
 /* Messages whose handlers have yet to commit anything, so that there is room for clients. */
 #define OPEN_MESSAGES_MAX 64
 /* Of an inbox that is written again, so that it fits into a log entry. The limits of an inbox are
@@ -108,6 +111,14 @@ static struct message_id id_of(const Brood__InboxMessage *message)
     return (struct message_id){message->index, message->number};
 }
 
+/* The refusal of a call, for which a handler may be waiting. It starts no handler of its own then,
+ * and stays open while that one awaits other calls. */
+static bool is_refused_call(const Brood__InboxMessage *message)
+{
+    return message->kind == INBOX_KIND(UNDELIVERED) && message->reply_address != NULL &&
+           message->crashes == 0;
+}
+
 /* The handlers of messages that have yet to commit anything. */
 struct running {
     unsigned count;
@@ -120,6 +131,7 @@ static struct running find_running(const struct mail *mail, const GArray *open_c
     EACH_ELEMENT (const struct open_call, call, open_calls) {
         if (call->kind != OPEN_MESSAGE || call->is_begun) continue;
         const Brood__InboxMessage *message = mail_find(mail, call->message);
+        if (message != NULL && is_refused_call(message)) continue;
         running.count++;
         running.is_exclusive |= message != NULL && message->crashes > 0;
     }
@@ -129,6 +141,7 @@ static struct running find_running(const struct mail *mail, const GArray *open_c
 /* Calls are not limited, because the handlers that are running may be waiting for them. */
 static bool admit(struct running *running, const Brood__InboxMessage *message)
 {
+    if (is_refused_call(message)) return true;
     if (running->is_exclusive) return false;
     running->is_exclusive = message->crashes > 0;
     if (running->is_exclusive && running->count > 0) return false;
@@ -218,7 +231,8 @@ bool mail_has_request(const struct mail *mail)
 
 size_t mail_request_bytes(const struct mail *mail)
 {
-    return mail->pending_bytes + (mail->resend_index != 0 ? inbox_size(mail->committed) : 0);
+    return mail->pending_bytes + (mail->load == LOAD_NEEDED ? LOAD_BYTES : 0) +
+           (mail->resend_index != 0 ? inbox_size(mail->committed) : 0);
 }
 
 /* The index up to which the messages fit beside the pending operations. */

@@ -752,6 +752,7 @@ enum write_outcome state_writer_end_request(struct state_writer *writer,
     if (response->refusal == REFUSAL(STALE_PATCH)) writer->base_index = 0;
     if (response->refusal == REFUSAL(STALE_PATCH) || writer->is_held) {
         state_writer_fail_request(writer, false);
+        writer->queued.since_ms = context->now_ms; /* so far, a leader has been reachable */
         return WRITE_PENDING;
     }
     enum write_outcome outcome = outcome_of(response->refusal);

@@ -132,6 +132,7 @@ class Run {
   constructor(connection, line = {}) {
     this.connection = connection;
     this.sender = line.from;
+    this.hasCaller = (line.type ?? 'message') === 'message' && !line.one_way;
     this.lineId = line.id; // until its first commit has consumed that line
   }
 
@@ -374,7 +375,7 @@ class Connection {
     this.state = this.snapshot === null ? JSON.parse(this.text) : this.snapshot.state;
     for (const [container, members] of this.snapshot?.copies ?? []) restore(container, members);
     Object.assign(run, { messages: [], alarm: undefined, deletes: false });
-    if (this.options.onUndelivered === undefined) this.acknowledgeRefusals(run); // the handler's own error reports them
+    if (this.options.onUndelivered === undefined && run.hasCaller) this.acknowledgeRefusals(run); // who gets the error
     for (const line of run.refusals.splice(0)) this.returnMessage(line);
   }
 

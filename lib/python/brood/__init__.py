@@ -140,6 +140,7 @@ class Worker:
     def __init__(self, connection: Connection, line: dict[str, Any]) -> None:
         self._connection = connection
         self._sender: str | None = line.get("from")
+        self._has_caller = line.get("type", "message") == "message" and "one_way" not in line
         self._line_id: int | None = line.get("id")  # until its first commit has consumed that line
         self._fired_alarm: int | None = None  # _alarm_changes, until it has cleared its alarm
         self._has_turn = False
@@ -442,7 +443,7 @@ class Connection:
                 container.clear()
                 (container.update if isinstance(container, dict) else container.extend)(members)
         worker._reset()
-        if self._on_undelivered is None:  # the handler's own error reports them
+        if self._on_undelivered is None and worker._has_caller:  # who gets the error
             self._acknowledge_refusals(worker)
         self._return_refusals(worker)
 

@@ -280,15 +280,41 @@ START_TEST(a_message_that_is_set_aside_outlasts_expiry_and_is_retried_by_a_relea
 }
 END_TEST
 
-START_TEST(a_release_sends_a_returned_message_again_that_its_sender_has_not_handled)
+START_TEST(a_release_gives_a_returned_message_to_its_sender_and_never_sends_it_again)
 {
     wake("web/a");
     DO(commit("web/a", send_to("log", "1")));
     DO(commit("log", ON("log", 0, REFUSE)));
     DO(commit("web/a", ON("web/a", 0, REFUSE)));
     deploy(shop(2, ""));
-    EXPECT_INBOX("web/a", "");
-    EXPECT_INBOX("log", "1");
+    EXPECT_INBOX("web/a", "<1");
+    EXPECT_INBOX("log", "");
+}
+END_TEST
+
+START_TEST(a_message_does_not_return_to_another_application_that_has_taken_the_name)
+{
+    wake("web/a");
+    DO(commit("log", send_to("web/a", "1")));
+    DO(service_request("{'name':'log','kind':'remove'}"));
+    bring_up("log");
+    DO(apply_manifest("{'application':'other','update':{},'children':["
+                      "{'name':'log','command':['l'],'channel':true}]}"));
+    DO(commit("web/a", ON("web/a", 0, REFUSE)));
+    EXPECT_INBOX("log", "");
+    EXPECT_INBOX("web/a", "1!");
+}
+END_TEST
+
+START_TEST(a_deleted_key_is_created_again_for_a_message_that_exists_nowhere_else)
+{
+    wake("web/a");
+    deploy(shop(1, ",'on_demand':{'key_pattern':'b'}"));
+    Brood__Command *command = commit("web/a", send_to("web/c", "1"));
+    MESSAGE_SET(request_of(command)->change, deletes_key, true);
+    DO(command);
+    bring_up("web/a");
+    EXPECT_INBOX("web/a", "<1");
 }
 END_TEST
 
@@ -321,6 +347,7 @@ START_TEST(a_full_inbox_refuses_a_commit_until_it_has_room)
     wake("web/a");
     wake("web/b");
     fill("web/a", "log", 5);
+    EXPECT_REFUSAL(commit("web/b", send_to("log", "0")), NONE); /* its first one gets through */
     EXPECT_REFUSAL(with(commit("web/b", send_to("web/a", "1")), send_to("log", "2")), INBOX_FULL);
     EXPECT_INBOX("web/a", "");
     ck_assert_pstr_eq(state_sender_held_by(state, "web/b"), "log");
@@ -358,6 +385,17 @@ START_TEST(a_child_with_a_full_inbox_can_pass_a_message_on_to_itself)
 }
 END_TEST
 
+START_TEST(a_child_with_too_many_returned_messages_can_send_while_it_handles_them)
+{
+    Brood__Command *command = commit("log", send_large("nobody"));
+    for (int i = 0; i < 99; i++)
+        with(command, send_large("nobody"));
+    EXPECT_REFUSAL(command, NONE);
+    EXPECT_REFUSAL(commit("log", send_to("web/a", "1")), INBOX_FULL);
+    EXPECT_REFUSAL(with(commit("log", send_to("web/a", "1")), ON("log", 0, FINISH)), NONE);
+}
+END_TEST
+
 START_TEST(a_service_whose_inboxes_are_full_takes_messages_only_from_its_own_keys)
 {
     wake("web/a");
@@ -369,6 +407,9 @@ START_TEST(a_service_whose_inboxes_are_full_takes_messages_only_from_its_own_key
     EXPECT_REFUSAL(commit("log", send_to("web/b", "1")), INBOX_FULL);
     ck_assert_pstr_eq(state_sender_held_by(state, "log"), "web/b");
     EXPECT_REFUSAL(commit("web/a", send_to("web/b", "1")), NONE);
+    /* Two such services could otherwise wait for each other. */
+    DO(commit("web/a", send_to("log", "1234567")));
+    EXPECT_REFUSAL(with(commit("log", send_to("web/c", "1")), ON("log", 0, FINISH)), NONE);
 }
 END_TEST
 
@@ -634,7 +675,11 @@ Suite *suite_inboxes(void)
     tcase_add_test(tests, keys_with_messages_take_turns_without_a_timer);
     tcase_add_test(tests, a_stopped_service_keeps_its_messages_until_it_is_started);
     tcase_add_test(tests, a_message_that_is_set_aside_outlasts_expiry_and_is_retried_by_a_release);
-    tcase_add_test(tests, a_release_sends_a_returned_message_again_that_its_sender_has_not_handled);
+    tcase_add_test(tests,
+                   a_release_gives_a_returned_message_to_its_sender_and_never_sends_it_again);
+    tcase_add_test(tests, a_message_does_not_return_to_another_application_that_has_taken_the_name);
+    tcase_add_test(tests, a_deleted_key_is_created_again_for_a_message_that_exists_nowhere_else);
+    tcase_add_test(tests, a_child_with_too_many_returned_messages_can_send_while_it_handles_them);
     tcase_add_test(tests, a_busy_inbox_holds_back_the_senders_that_have_made_it_so);
     tcase_add_test(tests, a_full_inbox_refuses_a_commit_until_it_has_room);
     tcase_add_loop_test(tests, a_full_inbox_takes_more_from_a_sender_for_which_its_owner_waits, 0,

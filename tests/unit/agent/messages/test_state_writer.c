@@ -1,6 +1,7 @@
 /* The writer of a stored state, against a leader that loses requests and responses. */
 #include "agent/messages/decide/state_writer.h"
 #include "lib/base/message.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/state_patch.h"
 #include "tests/unit/agent/suites.h"
 #include <stdlib.h>
@@ -444,6 +445,30 @@ START_TEST(a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing)
 }
 END_TEST
 
+START_TEST(the_wait_for_room_does_not_count_as_an_outage)
+{
+    last_id = 2;
+    TAKE("[{'type':'send','to':'a','body':1},{'type':'reply','id':2}]", LINE_SEND, LINE_REPLY);
+    Brood__StateResponse response = BROOD__STATE_RESPONSE__INIT;
+    response.refusal = BROOD__STATE_RESPONSE__REFUSAL__INBOX_FULL;
+    message_free(state_writer_begin_request(writer));
+    state_writer_end_request(writer, &response, &(struct line_context){.now_ms = 60000});
+    ck_assert_uint_eq(state_writer_timeout_ms(writer), 60000 + WRITE_TIMEOUT_MS);
+}
+END_TEST
+
+START_TEST(a_key_that_nobody_can_have_never_turns_into_a_valid_one)
+{
+    g_autofree char *line = g_strdup_printf(
+        "{'type':'send','to':'a','body':1,'key':'%s%*s'}",
+        (const char *[]){"a\\u0000", "a\\u0001", "a\\ud800", "a"}[_i], _i == 3 ? 300 : 0, "");
+    TAKE(line, LINE_SEND);
+    message_autofree Brood__StateRequest *request = state_writer_begin_request(writer);
+    ck_assert(inbox_operation_check(request->operations[0], NULL));
+    ck_assert(!key_check(request->operations[0]->key, NULL));
+}
+END_TEST
+
 START_TEST(a_message_whose_changes_exceed_the_limit_of_the_service_fails)
 {
     arrive("a", "1", NULL);
@@ -696,6 +721,8 @@ Suite *suite_state_writer(void)
     tcase_add_loop_test(tests, the_first_commit_of_a_handler_consumes_its_message_or_alarm, 0, 4);
     tcase_add_test(tests, a_message_that_ends_its_process_is_tried_alone_and_then_set_aside);
     tcase_add_test(tests, a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing);
+    tcase_add_test(tests, the_wait_for_room_does_not_count_as_an_outage);
+    tcase_add_loop_test(tests, a_key_that_nobody_can_have_never_turns_into_a_valid_one, 0, 4);
     tcase_add_test(tests, a_message_whose_changes_exceed_the_limit_of_the_service_fails);
     tcase_add_test(tests, after_a_restore_the_servers_get_the_inbox_that_belongs_to_the_state);
     tcase_add_test(tests, a_process_stops_waiting_for_its_calls_only_after_a_restore);
