@@ -5887,6 +5887,7 @@ components:
         crashes: {"type": "integer", "format": "int64", "nullable": true}
         retry_at: {"type": "string", "format": "date-time", "nullable": true}
         last_error: {"type": "string", "nullable": true}
+        application: {"type": "string", "nullable": true}
     InboxOperation:
       type: "object"
       description: "What a child has done, besides changing its state."

@@ -220,9 +220,9 @@ static enum inbox_effect effect_of(const Brood__InboxMessage *message,
                                    Brood__InboxOperation__Kind operation)
 {
     if (message == NULL || message->state == INBOX_STATE(SET_ASIDE)) return INBOX_STALE;
-    if (operation == INBOX_OPERATION(BEGIN)) return INBOX_KEPT;
     if (operation == INBOX_OPERATION(FINISH) || message->kind == INBOX_KIND(RESULT))
         return INBOX_HANDLED;
+    if (operation == INBOX_OPERATION(BEGIN)) return INBOX_KEPT;
     if (message->state == INBOX_STATE(BEGUN)) return INBOX_INTERRUPTED;
     if (operation == INBOX_OPERATION(REFUSE))
         return message->kind == INBOX_KIND(UNDELIVERED) ? INBOX_SET_ASIDE : INBOX_RETURNED;

@@ -17,8 +17,9 @@ enum fault_code ask(Brood__Command *command)
 {
     struct snapshot *held = snapshot_take(state);
     GByteArray *before = snapshot_serialise(held);
-    struct state *successor = snapshot_restore(before->data, before->len, NULL);
-    ck_assert_ptr_nonnull(successor);
+    g_autoptr(GError) error = NULL;
+    struct state *successor = snapshot_restore(before->data, before->len, &error);
+    ck_assert_msg(successor != NULL, "%s", error != NULL ? error->message : "");
     enum fault_code code = apply_code(successor, message_copy(&command->base));
     struct apply_result result = apply(state, command);
     if (result.rollout != 0) current = result.rollout;
