@@ -89,7 +89,7 @@ struct channel_call {
     uint64_t end_offset;       /* `written_bytes` after its line was written */
     const char *const *responses;
     bool is_handoff;
-    bool has_caller;  /* a client or a child waits for its reply */
+    bool has_caller;  /* someone waits for its reply, so a stop can cut it off */
     bool is_late;     /* it has passed GATE_FINISHING */
     bool is_answered; /* by the line that is being handled */
     channel_done done;
@@ -672,8 +672,7 @@ static struct channel_call *begin(struct channels *channels, const struct channe
         call->id = channels->last_id + (request->is_idempotent ? 1 : 0);
     }
     call->is_handoff = request->is_handoff;
-    call->has_caller =
-        awaited == AWAITS_RESPONSE && !request->control && request->sender != SENDER_AGENT;
+    call->has_caller = awaited == AWAITS_RESPONSE && !request->control;
     call->is_late = request->sender == SENDER_CHILD && gate_of(connection) != GATE_OPEN;
     call->responses = responses;
     call->done = request->done;

@@ -32,6 +32,7 @@ bool deliveries_expect_results(struct deliveries *deliveries, const GArray *line
 {
     bool has_deadline = false;
     EACH_ELEMENT (const struct channel_line, line, lines) {
+        has_deadline |= line->deletes_key;
         if (line->role != LINE_SEND || line->id == 0) continue;
         struct channel_origin origin = origin_of(deliveries, context, line->id);
         if (awaited_calls_add(state_writer_awaited(deliveries->writer), line, context->now_ms))

@@ -22,7 +22,7 @@ struct deliveries {
  * writer does not change (CLOCK_BOOTTIME), or UINT64_MAX. */
 uint64_t deliveries_follow(struct deliveries *deliveries, const struct line_context *context);
 /* Notes the calls among the objects (struct channel_line) of a line that the writer has taken.
- * Returns whether one of them has a deadline. */
+ * Returns whether that has set a deadline. */
 bool deliveries_expect_results(struct deliveries *deliveries, const GArray *lines,
                                const struct line_context *context);
 /* Forgets the lines in progress, without calling `ended`. */

@@ -173,8 +173,9 @@ void inbox_write_apply(struct inbox_write *write, struct state *state, struct ch
     if (write->has_set_aside)
         state_record_child(state, next, "message_set_aside", "it has not handled a message");
     if (write->has_interrupted) {
-        const char *text = "the handler of a message failed after it had committed a part of its "
-                           "work, so it does not run again";
+        const char *text =
+            "the handler of a message failed or was stopped after it had committed a part of its "
+            "work, so it does not run again";
         child_record_incident(state, next, text);
         state_record_child(state, next, "message_interrupted", text);
     }

@@ -32,7 +32,8 @@ static const char *find_obstacle(const Brood__InboxRequest *command,
     if (message->state == INBOX_STATE(BEGUN))
         return "its handler is running, and has committed a part of its work";
     if (inbox_message_is_troubled(message)) return NULL;
-    if (!drops(command)) return "it has not failed, and is waiting for its turn";
+    if (!drops(command))
+        return "it has not failed: it is waiting for its turn, or its handler is running";
     /* Without it, a process could wait for ever, or assume that its message has arrived. */
     if (message->from == NULL) return "it tells the child what has become of its own message";
     return NULL;

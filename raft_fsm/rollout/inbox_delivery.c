@@ -5,6 +5,7 @@
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_keys.h"
 
 #define WAKES_MAX 256 /* of one service at a time; the timers wake the others */
 
@@ -27,12 +28,32 @@ static bool check_child(const struct state *state, const char *name, struct faul
     return check_channel(child->spec, name, fault);
 }
 
-/* Whether some of the letters exist nowhere else, and cannot be returned. */
-static bool has_last_copy(const GPtrArray *letters)
+static bool has_record(const struct state *state, const char *name)
+{
+    return key_exists(state, name) || removed_data_table_of(state, name) != NULL;
+}
+
+/* Whether it can neither be returned nor stay where it comes from. */
+static bool is_last_copy(const struct state *state, const struct letter *letter)
+{
+    return letter->message->from == NULL &&
+           (letter->original == NULL || !has_record(state, letter->origin));
+}
+
+static bool has_last_copy(const struct state *state, const GPtrArray *letters)
 {
     EACH_POINTER (const struct letter, letter, letters)
-        if (letter->message->from == NULL && letter->original == NULL) return true;
+        if (is_last_copy(state, letter)) return true;
     return false;
+}
+
+/* A message that merely comes back must not undo the removal of its sender, if it can stay
+ * somewhere else. */
+static bool needs_new_key(const struct state *state, const char *name, const GPtrArray *letters)
+{
+    EACH_POINTER (const struct letter, letter, letters)
+        if (letter->message->from != NULL || letter->message->index != 0) return true;
+    return has_last_copy(state, letters) && state_removed_key(state, name) == NULL;
 }
 
 /* Makes sure that state_change_inbox accepts the name, or returns false with a fault. */
@@ -48,6 +69,7 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
                          "'%s' has no workers: its count is not 'on_demand'", service_name);
     if (!check_channel(service->wanted->spec, service_name, fault)) return false;
     if (key_exists(state, name)) return true;
+    if (!needs_new_key(state, name, letters)) return state_no_child(state, name, "", fault);
     if (!key_check(key_name_key(name), fault)) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (!key_check_record(state, service, key_name_key(name), fault) ||
@@ -55,7 +77,7 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
         /* A removed worker that is still stopping keeps them for the next key of its name. */
         if (fault->code == FAULT_UNAVAILABLE) return state_child(state, name) != NULL;
         /* The key may be unable to start, but then the status reports it. */
-        if (!has_last_copy(letters)) return false;
+        if (!has_last_copy(state, letters)) return false;
     }
     child_create(state, name, service->wanted, &(struct child_origin){.stopped = true});
     return true;
@@ -155,14 +177,11 @@ static void keep_original(struct letter *letter, GTree *kept)
 static void bounce(struct state *state, struct letter *letter, const struct fault *why, GTree *kept)
 {
     Brood__InboxMessage *message = letter->message;
-    if (message->from != NULL) {
+    if (message->from != NULL)
         state_post(state, letter_new(message->from, inbox_return_new(message, why)));
-    } else if (letter->original == NULL || (!key_exists(state, letter->origin) &&
-                                            removed_data_table_of(state, letter->origin) == NULL)) {
+    else if (is_last_copy(state, letter) || state_removed_key(state, letter->to) != NULL)
         groups_add(kept, letter->to, message);
-    } else {
-        keep_original(letter, kept);
-    }
+    else keep_original(letter, kept);
 }
 
 /* A reply goes to the process that awaits it, even if its child is being removed. */
@@ -278,7 +297,7 @@ size_t inbox_drop(struct state *state, const char *name, const Brood__InboxMessa
     fault_set(&why, FAULT_GONE, "", "an operator has dropped it from the inbox of '%s'", name);
     EACH_INBOX_MESSAGE (message, inbox) {
         if (only != NULL ? message != only : message->state != INBOX_STATE(SET_ASIDE)) continue;
-        if (message->from != NULL)
+        if (message->from != NULL && has_record(state, message->from))
             state_post(state, letter_new(message->from, inbox_return_new(message, &why)));
         inbox_remove(next, message);
     }

@@ -128,7 +128,8 @@ void state_post(struct state *state, struct letter *letter)
 
 /* ------------------------------------------------------------------ removals */
 
-static void post_interruption(struct state *state, const Brood__InboxMessage *message)
+static void post_interruption(struct state *state, const char *name,
+                              const Brood__InboxMessage *message)
 {
     g_autoptr(inbox_scope) scratch = inbox_copy(NULL);
     inbox_append(scratch, message, state->index, state->stamp_ms);
@@ -139,6 +140,9 @@ static void post_interruption(struct state *state, const Brood__InboxMessage *me
     Brood__InboxMessage *result;
     inbox_apply(scratch, &crash, state->stamp_ms, &result);
     if (result != NULL) state_post(state, letter_new(message->from, result));
+    state_add_event(
+        state, BROOD__EVENT__TOPIC__CHILD, "message_interrupted", name, -1, -1,
+        "it was removed while the handler of a message had committed a part of its work");
 }
 
 static void post_unhandled(struct state *state, const char *name,
@@ -166,7 +170,7 @@ void state_post_inbox(struct state *state, const char *name, const struct inbox 
 {
     EACH_INBOX_MESSAGE (message, inbox) {
         if (message->kind == INBOX_KIND(RESULT)) continue;
-        if (message->state == INBOX_STATE(BEGUN)) post_interruption(state, message);
+        if (message->state == INBOX_STATE(BEGUN)) post_interruption(state, name, message);
         else post_unhandled(state, name, message, fate);
     }
 }

@@ -47,7 +47,7 @@ void fuzz_seed(GPtrArray *corpus)
     g_ptr_array_add(corpus, g_bytes_new_static(body, strlen(body)));
     for (enum frame_kind kind = 0; kind < FRAME_KINDS; kind++) {
         GString *seed = g_string_new(NULL);
-        struct link_frame frame = {kind, 7, 812, 5000, "web", DIGEST, 9, {body, strlen(body)}};
+        struct link_frame frame = {kind, 7, 812, 5000, "web", DIGEST, {body, strlen(body)}};
         link_frame_append(seed, &frame);
         link_frame_append(seed, &(struct link_frame){.kind = kind, .id = 8});
         g_ptr_array_add(corpus, g_string_free_to_bytes(seed));

@@ -27,9 +27,7 @@ bool awaited_calls_add(struct awaited_calls *awaited, const struct channel_line 
 bool awaited_calls_remove(struct awaited_calls *awaited, uint64_t id, enum line_role role);
 /* The process is gone. */
 void awaited_calls_clear(struct awaited_calls *awaited);
-/* The deadlines of all stored calls are now, because a recovery may have lost them or their
- * results.
- */
+/* The deadlines of all stored calls are now, because their results may never be delivered. */
 void awaited_calls_give_up(struct awaited_calls *awaited);
 
 /* Returns the earliest deadline of a stored call, and sets `*id`; UINT64_MAX: there is none. */

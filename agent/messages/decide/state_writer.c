@@ -534,6 +534,8 @@ static void queue_change(struct state_writer *writer, const struct line_changes 
         change.text = text = g_strndup(changes->state.text, changes->state.size);
     take_alarm(writer, changes, consumed.has_alarm, &change);
     if (changes->deletes_key) MESSAGE_SET(&change, deletes_key, true);
+    /* The other handlers can no longer commit, and the stop would wait for them. */
+    if (changes->deletes_key) awaited_calls_give_up(&writer->awaited);
     bool is_remembered =
         text != NULL || change.has_alarm_at || changes->sends || changes->deletes_key;
     if (!is_remembered && receipts->len == 0 && !has_operations) return;
@@ -742,6 +744,15 @@ static void fail_messages(struct state_writer *writer, const GArray *finished,
                           context);
 }
 
+/* Its sender has been told that it has had no effect, and the handler may be hanging. */
+static bool handles_withdrawn_message(const struct state_writer *writer)
+{
+    EACH_ELEMENT (const struct open_call, call, writer->open_calls)
+        if (call->kind == OPEN_MESSAGE && mail_find(writer->mail, call->message) == NULL)
+            return true;
+    return false;
+}
+
 enum write_outcome state_writer_end_request(struct state_writer *writer,
                                             const Brood__StateResponse *response,
                                             const struct line_context *context)
@@ -772,6 +783,8 @@ enum write_outcome state_writer_end_request(struct state_writer *writer,
     if (!is_refused) commit_sent(writer);
     if (response->has_index) writer->base_index = response->index;
     if (response->stored != NULL) load(writer, response);
+    if (response->stored != NULL && handles_withdrawn_message(writer))
+        require_restart(writer, "the message that it was handling has been taken away", false);
     /* The known state is kept, because after a restore it may be the only copy. */
     writer->is_unassigned = writer->committed == NULL || (is_refused && response->stored == NULL);
     if (outcome == WRITE_LIMIT) fail_messages(writer, finished, outcome, context);

@@ -478,6 +478,22 @@ START_TEST(what_cannot_be_returned_comes_back_with_the_removed_data)
 }
 END_TEST
 
+START_TEST(a_returned_message_does_not_undo_the_removal_of_its_sender)
+{
+    wake("web/a");
+    DO(commit("web/a", send_to("log", "1")));
+    DO(_i == 0 ? key_request("a", true) : PURGE_KEY("a"));
+    bring_up("web/a");
+    DO(commit("log", ON("log", 0, REFUSE)));
+    g_autoptr(child_scope) key = state_child_or_sleeper(state, "web/a");
+    ck_assert_ptr_null(key);
+    EXPECT_INBOX("log", _i == 0 ? "" : "1!");
+    if (_i == 1) return;
+    DO(BRING_BACK("a"));
+    EXPECT_INBOX("web/a", "<1");
+}
+END_TEST
+
 START_TEST(a_message_to_itself_does_not_bring_a_removed_key_back)
 {
     wake("web/a");
@@ -680,6 +696,7 @@ Suite *suite_inboxes(void)
     tcase_add_test(tests, a_message_does_not_return_to_another_application_that_has_taken_the_name);
     tcase_add_test(tests, a_deleted_key_is_created_again_for_a_message_that_exists_nowhere_else);
     tcase_add_test(tests, a_child_with_too_many_returned_messages_can_send_while_it_handles_them);
+    tcase_add_loop_test(tests, a_returned_message_does_not_undo_the_removal_of_its_sender, 0, 2);
     tcase_add_test(tests, a_busy_inbox_holds_back_the_senders_that_have_made_it_so);
     tcase_add_test(tests, a_full_inbox_refuses_a_commit_until_it_has_room);
     tcase_add_loop_test(tests, a_full_inbox_takes_more_from_a_sender_for_which_its_owner_waits, 0,

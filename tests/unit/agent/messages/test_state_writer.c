@@ -445,6 +445,19 @@ START_TEST(a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing)
 }
 END_TEST
 
+START_TEST(a_process_is_restarted_if_the_message_that_it_is_handling_is_dropped)
+{
+    bool is_failure;
+    arrive("a", "1", NULL);
+    push(0);
+    deliver();
+    if (_i == 1) inbox_remove(inbox, inbox->messages->pdata[0]);
+    state_writer_resynchronize(writer, false);
+    commit();
+    ck_assert_int_eq(state_writer_restart_reason(writer, &is_failure) != NULL, _i == 1);
+}
+END_TEST
+
 START_TEST(the_wait_for_room_does_not_count_as_an_outage)
 {
     last_id = 2;
@@ -721,6 +734,8 @@ Suite *suite_state_writer(void)
     tcase_add_loop_test(tests, the_first_commit_of_a_handler_consumes_its_message_or_alarm, 0, 4);
     tcase_add_test(tests, a_message_that_ends_its_process_is_tried_alone_and_then_set_aside);
     tcase_add_test(tests, a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing);
+    tcase_add_loop_test(tests, a_process_is_restarted_if_the_message_that_it_is_handling_is_dropped,
+                        0, 2);
     tcase_add_test(tests, the_wait_for_room_does_not_count_as_an_outage);
     tcase_add_loop_test(tests, a_key_that_nobody_can_have_never_turns_into_a_valid_one, 0, 4);
     tcase_add_test(tests, a_message_whose_changes_exceed_the_limit_of_the_service_fails);
