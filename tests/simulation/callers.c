@@ -126,6 +126,15 @@ void set_all_clocks(uint64_t date_ms)
         machine_at(i)->wall_us = date_us - (int64_t)machine_boot_us(machine_at(i));
 }
 
+void advance_clocks(uint64_t date_ms)
+{
+    for (unsigned i = 0; i < servers_count() + nodes_count(); i++) {
+        struct machine *machine = machine_at(i);
+        int64_t wall_us = (int64_t)date_ms * 1000 - (int64_t)machine_boot_us(machine);
+        machine->wall_us = MAX(machine->wall_us, wall_us);
+    }
+}
+
 /* ---- calls */
 
 static void begin_operation(void *data);

@@ -21,6 +21,8 @@ void callers_begin(moment until, bool is_crowded);
 /* Simulated agents do not learn the servers' date. This is that of the clock furthest behind. */
 uint64_t earliest_date_ms(void);
 void set_all_clocks(uint64_t date_ms);
+/* Sets only those that are behind that date. */
+void advance_clocks(uint64_t date_ms);
 
 /* Whether the child of this name is one of the counters. */
 bool callers_use(const char *name);

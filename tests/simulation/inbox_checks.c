@@ -153,6 +153,11 @@ void letter_read(unsigned number, unsigned trader, bool is_plain)
     letter->lets_calls_pass |= !is_plain;
 }
 
+void letter_refuse(unsigned number)
+{
+    letter_get(number)->has_come_back = true;
+}
+
 unsigned deed_add(unsigned state, enum deed_kind kind, unsigned letter)
 {
     struct deed deed = {.parent = state, .letter = letter, .kind = kind};

@@ -239,7 +239,10 @@ static bool handle_message(struct trader *trader, const struct channel_line *lin
     if (reaction == REACTION_AWAIT || reaction == REACTION_FAIL_HALFWAY ||
         reaction == REACTION_CRASH_HALFWAY)
         begin_handler(trader, line->id, letter, reaction, output);
-    if (reaction == REACTION_REFUSE) write_error(output, line->id, "unwanted");
+    if (reaction == REACTION_REFUSE) {
+        letter_refuse(letter);
+        write_error(output, line->id, "unwanted");
+    }
     if (reaction == REACTION_FAIL || reaction == REACTION_FAIL_HALFWAY)
         write_error(output, line->id, "exception");
     return reaction != REACTION_CRASH && reaction != REACTION_CRASH_HALFWAY;
@@ -459,7 +462,7 @@ void traders_assist(const struct state *state)
     struct backlog backlog = find_backlog(state);
     /* Like an alarm, a message is due at a date, which a clock that was set back has yet to reach.
      */
-    if (backlog.due_ms > earliest_date_ms() + LONGEST_PAUSE_MS) set_all_clocks(backlog.due_ms);
+    if (backlog.due_ms > earliest_date_ms() + LONGEST_PAUSE_MS) advance_clocks(backlog.due_ms);
     if (!workload_is_idle() || has_rollout(state, ROLLOUT(RUNNING))) return;
     if (backlog.set_aside != NULL && (backlog.pending == NULL || backlog.is_clogged)) {
         coverage_count(COVERED_LETTER_SET_ASIDE);
