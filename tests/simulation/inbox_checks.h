@@ -37,7 +37,8 @@ void inbox_checks_close(void);
 unsigned letter_add(unsigned from, unsigned to, bool is_call);
 /* A process of the trader has read the letter. `is_plain`: it handles it at once. */
 void letter_read(unsigned letter, unsigned trader, bool is_plain);
-/* Its handler refuses it. If it cannot be returned, it stays, but later ones have already passed. */
+/* Its handler refuses it. If it cannot be returned, it stays, but later ones have already passed.
+ */
 void letter_refuse(unsigned letter);
 
 enum deed_kind {

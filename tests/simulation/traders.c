@@ -4,6 +4,7 @@
 #include "lib/model/inbox.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/inboxes.h"
+#include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
@@ -423,6 +424,12 @@ struct backlog {
 static void add_backlog(struct backlog *backlog, const struct state *state, unsigned trader)
 {
     g_autoptr(GPtrArray) messages = trader_list_messages(state, trader);
+    const struct key_record *sleeper = state_sleeper(state, trader_name(trader));
+    /* A key whose run has failed is woken the later, the older its messages are. */
+    if (sleeper != NULL && key_failure(sleeper) != NULL && messages->len > 0) {
+        backlog->due_ms = MAX(backlog->due_ms, sleeper->wake_at_ms);
+        backlog->is_pausing = true;
+    }
     bool is_behind[TRADERS] = {false};
     EACH_POINTER (const Brood__InboxMessage, message, messages) {
         bool is_ordered = message->kind == INBOX_KIND(MESSAGE);

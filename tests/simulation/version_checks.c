@@ -135,7 +135,8 @@ static bool follow_list(const struct state *state, const Brood__Command *command
         g_array_append_val(periods, period);
         last = &g_array_index(periods, struct period, periods->len - 1);
     }
-    last->began_at = current.saved_at;
+    /* The list keeps its dates in order, even if a clock is set back. */
+    last->began_at = MAX(current.saved_at, periods->len > 1 ? last[-1].began_at : 0);
     g_autoptr(child_scope) child = state_child_or_sleeper(state, list->name);
     last->has_state = child != NULL && child->files == list->files;
     if (!last->has_state) return is_new;
