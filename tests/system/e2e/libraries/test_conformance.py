@@ -173,7 +173,10 @@ def test_calls_and_messages_take_effect_once(workers):
     workers.expect("d", total=5)
     assert workers.call("e", add=1)["total"] == 1
     workers.call("e", send=[to("d", fail="refuse")], delete=True)
-    workers.expect("e", total=0, notes=["d closed"])
+    status = workers.cluster.problems
+    wait_until("its message has nowhere to return to", lambda: "messages_set_aside" in status())
+    assert workers.cluster.get(f"{WORKERS}/e").status == 404
+    workers.cluster.run("child", "inbox", "w/d", "--drop=all").check_returncode()
 
     # A refusal after a commit is not a clean one, and is not repeated either.
     partial = {"repeat": "four", "add": 1, "call": to("d", fail="refuse")}
