@@ -69,8 +69,7 @@ ROW(NOTIFIER_FAILING, ERROR, NAME, "A notifier cannot deliver messages",
 ROW(WORKER_LIMIT_NEAR, WARNING, SERVICE, "A limit of an on-demand service is at least 80 % used",
     "raise the limit, delete keys, or shorten on_demand.expire")
 ROW(WAKEUPS_OVERDUE, WARNING, SERVICE,
-    "Alarms or messages of an on-demand service are ten seconds late, or 70 if the worker is "
-    "running",
+    "Alarms or messages of keys are ten seconds late, or a minute if the worker runs",
     "repair the worker, or raise the limit that holds it up")
 ROW(MESSAGES_FAILING, WARNING, SERVICE, "The handler of a message keeps failing",
     "brood child inbox {}")
