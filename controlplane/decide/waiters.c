@@ -301,7 +301,7 @@ void waiters_wake_assignments(struct waiters *waiters, const char *node, uint64_
                               GPtrArray *woken)
 {
     guint from = woken->len;
-    const struct event change = {.index = index, .node = node, .assignment = true};
+    const struct event change = {.index = index, .name = "", .node = node, .assignment = true};
     wake_list(waiters, WAITER_ASSIGNMENTS, node, &change, NULL, woken);
     in_order(woken, from);
 }

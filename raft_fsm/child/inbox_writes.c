@@ -70,6 +70,7 @@ static bool add_operation(struct inbox_write *write, const struct state *state,
     write->has_set_aside |= effect == INBOX_SET_ASIDE;
     write->has_interrupted |= effect == INBOX_INTERRUPTED;
     if (response != NULL) {
+        g_assert(message != NULL); /* only a message with a sender gets a response */
         MESSAGE_SET(message, state, INBOX_STATE(SET_ASIDE)); /* if it cannot be returned */
         g_ptr_array_add(write->letters, letter_new_return(child->name, message, response));
     }

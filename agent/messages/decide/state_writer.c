@@ -634,7 +634,7 @@ bool state_writer_has_request(const struct state_writer *writer, uint64_t now_ms
 static Brood__StatePatch *make_patch(const struct state_writer *writer)
 {
     const struct stored_state *base = writer->committed, *change = writer->sent.change;
-    if (stored_state_text(base) == NULL || stored_state_text(change) == NULL) return NULL;
+    if (base == NULL || change == NULL || !has_text(base) || !has_text(change)) return NULL;
     if (writer->base_index == 0 || writer->may_be_applied) return NULL;
     Brood__StatePatch *patch =
         state_patch_make((struct json_text){stored_state_text(base), base->text_size},

@@ -78,6 +78,7 @@ def populate(cluster, replicas):
         "blobs": "0" * 64,
         "objects": "web.0000000001.0000000000100000",
         "files": "web",
+        "inbox": "retry",
         "": "app.js",
     }
 
