@@ -217,7 +217,15 @@ static void take_inbox(const struct state *state, struct key_record *key,
     uint64_t at_ms = worker_due_ms(NULL, key->inbox);
     if (at_ms == 0) return;
     bool has_moved = worker->rare->inbox_moved_index > worker->epoch;
-    if (!has_moved || key_failure(key) != NULL) at_ms = sleeper_wake_at_ms(state, at_ms);
+    if (key_failure(key) != NULL) {
+        /* They may be old for other reasons, such as a stop of the service. */
+        uint64_t pause_ms = (uint64_t)ALARM_RETRY_MIN_MS << MIN(worker->rare->worker_retries, 32);
+        uint64_t by_failures_ms = MAX(at_ms, state->stamp_ms + pause_ms);
+        uint64_t by_age_ms = sleeper_wake_at_ms(state, at_ms);
+        at_ms = MIN(by_failures_ms, by_age_ms);
+    } else if (!has_moved) {
+        at_ms = sleeper_wake_at_ms(state, at_ms);
+    }
     key->wake_at_ms = key->wake_at_ms != 0 ? MIN(key->wake_at_ms, at_ms) : at_ms;
 }
 

@@ -425,7 +425,7 @@ static void add_backlog(struct backlog *backlog, const struct state *state, unsi
 {
     g_autoptr(GPtrArray) messages = trader_list_messages(state, trader);
     const struct key_record *sleeper = state_sleeper(state, trader_name(trader));
-    /* A key whose run has failed is woken the later, the older its messages are. */
+    /* A key whose run has failed is woken after a pause. */
     if (sleeper != NULL && key_failure(sleeper) != NULL && messages->len > 0) {
         backlog->due_ms = MAX(backlog->due_ms, sleeper->wake_at_ms);
         backlog->is_pausing = true;
