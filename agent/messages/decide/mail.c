@@ -106,6 +106,12 @@ const Brood__InboxMessage *mail_find(const struct mail *mail, struct message_id 
     return inbox_find(mail->current, id.index, id.number);
 }
 
+/* A retry has the leader's date, and must not wait for a node whose clock is behind. */
+static bool is_pausing(const Brood__InboxMessage *message, uint64_t date_ms)
+{
+    return message->failures > 0 && message->retry_at > date_ms;
+}
+
 static struct message_id id_of(const Brood__InboxMessage *message)
 {
     return (struct message_id){message->index, message->number};
@@ -163,7 +169,7 @@ GArray *mail_list_deliverable(const struct mail *mail, const GArray *open_calls,
         if (!is_result && (mail->load != LOAD_DONE || open_calls_find_message(open_calls, id)))
             continue;
         if (is_result || message->state == INBOX_STATE(BEGUN)) g_array_append_val(ids, id);
-        else if (message->retry_at > date_ms)
+        else if (is_pausing(message, date_ms))
             *retry_date_ms = MIN(*retry_date_ms, message->retry_at);
         else if (admit(&running, message)) g_array_append_val(ids, id);
     }
@@ -177,7 +183,7 @@ bool mail_is_due(const struct mail *mail, uint64_t date_ms)
     if (inbox_count(mail->current) == 0) return false;
     g_autoptr(GPtrArray) next = inbox_list_next(mail->current);
     EACH_POINTER (const Brood__InboxMessage, message, next)
-        if (message->retry_at <= date_ms) return true;
+        if (!is_pausing(message, date_ms)) return true;
     return false;
 }
 

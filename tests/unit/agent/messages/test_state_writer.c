@@ -458,6 +458,17 @@ START_TEST(a_process_is_restarted_if_the_message_that_it_is_handling_is_dropped)
 }
 END_TEST
 
+START_TEST(a_retried_message_does_not_wait_for_a_clock_that_is_behind)
+{
+    arrive("a", "1", NULL);
+    Brood__InboxMessage retried = *inbox_find(inbox, leader_index, 1);
+    MESSAGE_SET(&retried, retry_at, date_ms + 60000);
+    inbox_replace(inbox, &retried);
+    push(0);
+    ck_assert_str_eq(deliver(), "1");
+}
+END_TEST
+
 START_TEST(the_wait_for_room_does_not_count_as_an_outage)
 {
     last_id = 2;
@@ -736,6 +747,7 @@ Suite *suite_state_writer(void)
     tcase_add_test(tests, a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing);
     tcase_add_loop_test(tests, a_process_is_restarted_if_the_message_that_it_is_handling_is_dropped,
                         0, 2);
+    tcase_add_test(tests, a_retried_message_does_not_wait_for_a_clock_that_is_behind);
     tcase_add_test(tests, the_wait_for_room_does_not_count_as_an_outage);
     tcase_add_loop_test(tests, a_key_that_nobody_can_have_never_turns_into_a_valid_one, 0, 4);
     tcase_add_test(tests, a_message_whose_changes_exceed_the_limit_of_the_service_fails);
