@@ -194,6 +194,8 @@ static enum reaction choose_reaction(const struct trader *trader, struct script 
     case REACTION_AWAIT: return script->hops > 0 ? script->reaction : REACTION_HANDLE;
     case REACTION_DELETE_KEY:
         return trader_key(trader->number) != NULL ? script->reaction : REACTION_HANDLE;
+    /* A refused letter is set aside if its sender is gone for good. */
+    case REACTION_REFUSE: return traders.is_repaired ? REACTION_HANDLE : script->reaction;
     case REACTION_FAIL:
     case REACTION_CRASH:
         if (script->mishaps == 0 || traders.is_repaired) return REACTION_HANDLE;
