@@ -5641,7 +5641,7 @@ components:
         index: {"type": "integer", "format": "int64", "description": "The index of the command that caused it."}
         at: {"type": "string", "format": "date-time"}
         topic: {"type": "string", "enum": ["child", "node", "cluster", "token", "application", "rollout", "name", "blob", "service"]}
-        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), message_set_aside, message_interrupted, messages_retried, messages_dropped, messages_erased, conflict_delivered, gave_way (old backups or versions, on a full disk), handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
+        type: {"type": "string", "description": "created, updated, policy, assigned, state, unassigned, removed, killed (a stop timed out), stop_failed (an unsuccessful exit during a stop), restart_cancelled, hook_failed, rebind, rebound (after a recovery), data_left_behind, version_lost, condition (of a node), reload, reloaded, reload_failed, unkillable, confirmed_dead, budget_overridden and job_interrupted (by a node's drain), run_ended (for a run whose outcome the child's state does not show), dismiss, handoff_begun, handoff_exported, handoff_restart, handoff_ignored, state_refused, state_stored (for its first state), message_set_aside, handler_interrupted, messages_retried, messages_dropped, messages_erased, conflict_delivered, gave_way (old backups or versions, on a full disk), handoff_failed, handoff_discarded, leftovers_stopped (subprocesses outlived the main process in a stop), overlap, conflict, conflict_resolved … A service has created, updated, scaled, stop, start and removed. For a sibling restart, the application has restarting, starting, started or stopped, and limit; its children have plan_stop and plan_start."}
         name: {"type": "string"}
         state: {"type": "string", "nullable": true}
         previous_state: {"type": "string", "nullable": true}
@@ -7350,6 +7350,8 @@ components:
         operations: {"type": "array", "items": {"$ref": "#/components/schemas/InboxOperation"}, "description": "Committed with the change, whose `operation_total` is the number of the last one."}
         inbox: {"$ref": "#/components/schemas/InboxPart"}
         awaited: {"$ref": "#/components/schemas/AwaitedCalls"}
+        alarm_is_interrupted: {"type": "boolean", "description": "The change clears `alarm_is_begun` for a handler that will never finish."}
+        is_adopted: {"type": "boolean", "description": "With `load`: an earlier agent has given the state to the process, so this one cannot tell what that has handled."}
     StateResponse:
       type: "object"
       required: ["name", "epoch"]
@@ -7754,6 +7756,7 @@ components:
         deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is deleted with this change."}
         changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
         operation_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last InboxOperation that was stored with it, by which a repeated one is recognised."}
+        alarm_is_begun: {"type": "boolean", "nullable": true, "description": "The handler of an alarm has committed a part of its work, and has not finished."}
     StoredStateOrNull:
       type: "object"
       nullable: true
@@ -7769,6 +7772,7 @@ components:
         deletes_key: {"type": "boolean", "nullable": true, "description": "The worker's key is deleted with this change."}
         changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When `text` or `alarm_at` last changed. Only the servers set it."}
         operation_total: {"type": "integer", "format": "int64", "nullable": true, "description": "The number of the last InboxOperation that was stored with it, by which a repeated one is recognised."}
+        alarm_is_begun: {"type": "boolean", "nullable": true, "description": "The handler of an alarm has committed a part of its work, and has not finished."}
     StoredSweep:
       type: "object"
       description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."

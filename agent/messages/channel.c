@@ -89,7 +89,8 @@ struct channel_call {
     uint64_t end_offset;       /* `written_bytes` after its line was written */
     const char *const *responses;
     bool is_handoff;
-    bool has_caller;  /* someone waits for its reply, so a stop can cut it off */
+    bool has_caller; /* someone waits for its reply, so a stop can cut it off */
+    enum channel_sender sender;
     bool is_late;     /* it has passed GATE_FINISHING */
     bool is_answered; /* by the line that is being handled */
     channel_done done;
@@ -351,6 +352,14 @@ static struct channel_call *find_answered(const struct connection *connection,
     return NULL;
 }
 
+/* Whether a client or a child is still waiting for the reply to that line. */
+static bool is_awaited_by_caller(const struct connection *connection, uint64_t id)
+{
+    EACH_LINKED (const struct channel_call, call, connection->calls.head)
+        if (call->id == id) return call->has_caller && call->sender != SENDER_AGENT;
+    return false;
+}
+
 static enum line_role role_of(const struct channel_line *line, const struct channel_call *answered)
 {
     if (answered != NULL && answered->responses == NULL)
@@ -416,6 +425,8 @@ static bool handle_line(const char *text, size_t size, void *data)
         struct channel_call *answered = find_answered(connection, line, false);
         if (answered != NULL) answered->is_answered = true;
         line->role = role_of(line, answered);
+        if (line->passed_to != 0 && is_awaited_by_caller(connection, line->passed_to))
+            line->error = (struct json_text){0};
     }
     observe(connection, lines);
     EACH_ELEMENT (const struct channel_line, line, lines)
@@ -671,6 +682,7 @@ static struct channel_call *begin(struct channels *channels, const struct channe
         channels->last_id += 2;
         call->id = channels->last_id + (request->is_idempotent ? 1 : 0);
     }
+    call->sender = request->sender;
     call->is_handoff = request->is_handoff;
     call->has_caller = awaited == AWAITS_RESPONSE && !request->control;
     call->is_late = request->sender == SENDER_CHILD && gate_of(connection) != GATE_OPEN;

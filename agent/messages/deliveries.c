@@ -109,7 +109,6 @@ static GString *describe(const Brood__InboxMessage *message, const struct line_c
     if (message->kind != INBOX_KIND(UNDELIVERED)) {
         g_string_append(text, message->body);
         append_member(text, "from", message->from);
-        if (message->kind == INBOX_KIND(MESSAGE)) g_string_append(text, ",\"one_way\":true");
         return text;
     }
     g_string_printf(text, "{\"body\":%s,\"error\":%s", message->body, message->failure);

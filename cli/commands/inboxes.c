@@ -104,7 +104,7 @@ const struct command inbox_command = {
         "A message whose handler keeps failing is set aside, and later messages of its\n"
         "sender wait behind it. The next successful release retries it, and so does\n"
         "--retry. --drop returns it to its sender as undelivered. A message that has\n"
-        "already come back is deleted instead, which cannot be undone.\n\n"
+        "already come back, or whose sender is gone, is deleted for good instead.\n\n"
         "  brood child inbox room/lobby\n"
         "  brood child inbox room/lobby --drop 5120-1\n"
         "  brood child inbox room --retry all",

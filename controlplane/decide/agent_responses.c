@@ -258,6 +258,8 @@ static void add_states(Brood__Assignments *response, const struct agent_assignme
     EACH_POINTER (struct child_record, child, collected->children) {
         if (child->incarnation > 0 || child->want_down || !child_assigned_spec(child)->channel)
             continue;
+        /* Its process may be ahead of that inbox, which only the request can find out. */
+        if (child->rare->recovery != NULL && child->inbox != NULL) continue;
         size_t bytes = stored_state_size(child->stored) +
                        stored_state_receipt_bytes(child->stored) + inbox_size(child->inbox);
         if (bytes > budget_bytes) break;

@@ -196,6 +196,9 @@ static struct stored_state *apply(const struct stored_state *old, const Brood__S
     next->alarm_at_ms = change->has_alarm_at ? change->alarm_at : before.alarm_at;
     next->from_reply = change->has_from_reply ? change->from_reply : before.from_reply;
     next->deletes_key = change->deletes_key || before.deletes_key;
+    next->has_alarm_is_begun = change->has_alarm_is_begun || before.has_alarm_is_begun;
+    next->alarm_is_begun =
+        change->has_alarm_is_begun ? change->alarm_is_begun : before.alarm_is_begun;
     next->changed_at_ms = change->has_changed_at ? change->changed_at : before.changed_at;
     next->index = change->has_index ? change->index : before.index;
     return next;
@@ -233,6 +236,7 @@ Brood__StoredState stored_state_message(const struct stored_state *stored)
     if (stored->has_alarm_at) MESSAGE_SET(&message, alarm_at, stored->alarm_at_ms);
     if (stored->from_reply) MESSAGE_SET(&message, from_reply, true);
     if (stored->deletes_key) MESSAGE_SET(&message, deletes_key, true);
+    if (stored->has_alarm_is_begun) MESSAGE_SET(&message, alarm_is_begun, stored->alarm_is_begun);
     if (stored->changed_at_ms != 0) MESSAGE_SET(&message, changed_at, stored->changed_at_ms);
     if (stored->index != 0) MESSAGE_SET(&message, index, stored->index);
     return message;

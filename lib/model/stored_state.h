@@ -18,6 +18,7 @@ struct stored_state {
     bool has_alarm_at : 1; /* the alarm has been set or cancelled */
     bool from_reply : 1;
     bool deletes_key : 1;
+    bool has_alarm_is_begun : 1, alarm_is_begun : 1;
     uint64_t alarm_at_ms; /* since 1970; 0: no alarm */
     uint64_t changed_at_ms;
     uint64_t receipt_total;

@@ -14,6 +14,7 @@
 #include "raft_fsm/child/sibling_restart.h"
 #include "raft_fsm/child/start_elsewhere.h"
 #include "raft_fsm/child/state_handoff.h"
+#include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/child/stop_plan.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/child/worker_demand.h"
@@ -326,7 +327,7 @@ static struct child_record *without_node(struct state *state, const struct child
     if (why == UNASSIGN_NODE_LOST) overlap_begin(state, next, child->node);
     *was_wanted = !next->want_down && (next->prefetch == NULL || child_is_left_to_finish(next));
     child_clear_assignment(next);
-    child_drop_results(next);
+    state_writes_end_epoch(state, next);
     next->rare->restart_at_ms = 0; /* from now on, the servers decide when it restarts */
     return next;
 }

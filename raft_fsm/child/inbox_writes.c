@@ -1,6 +1,5 @@
 #include "raft_fsm/child/inbox_writes.h"
 #include "lib/model/limits.h"
-#include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
@@ -31,6 +30,14 @@ void inbox_write_clear(struct inbox_write *write)
 }
 
 /* ------------------------------------------------------------------ recovery */
+
+bool inbox_is_from_backup(const struct state *state, const struct child_record *child)
+{
+    if (child->rare->recovery == NULL || child->inbox == NULL) return false;
+    const Brood__InboxMessage *oldest = child->inbox->messages->pdata[0];
+    return oldest->index < state->era.index &&
+           stored_state_message(child->stored).index < state->era.index;
+}
 
 /* The agent knows what has happened to the inbox in the history that the servers have lost. */
 static void take_agents_inbox(struct inbox_write *write, const struct state *state,
@@ -173,12 +180,5 @@ void inbox_write_apply(struct inbox_write *write, struct state *state, struct ch
     if (write->has_removed && next->is_worker) next->rare->inbox_moved_index = state->index;
     if (write->has_set_aside)
         state_record_child(state, next, "message_set_aside", "it has not handled a message");
-    if (write->has_interrupted) {
-        const char *text =
-            "the handler of a message failed or was stopped after it had committed a part of its "
-            "work, so it does not run again";
-        child_record_incident(state, next, text);
-        state_record_child(state, next, "message_interrupted", text);
-    }
     g_ptr_array_extend_and_steal(state->inboxes->letters, g_steal_pointer(&write->letters));
 }

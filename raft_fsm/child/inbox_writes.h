@@ -8,6 +8,10 @@
 /* Returns false with a fault if the inbox or the operations of an agent's request are malformed. */
 bool inbox_request_check(const Brood__StateRequest *request, struct fault *fault);
 
+/* Whether the inbox has messages from a backup, and nothing has been stored since the restore. A
+ * process that has survived it may have handled them. */
+bool inbox_is_from_backup(const struct state *state, const struct child_record *child);
+
 /* What the operations of one request would do. */
 struct inbox_write {
     struct inbox *inbox; /* the child's afterwards; NULL: it does not change */

@@ -126,6 +126,27 @@ static void record_full_inbox(struct state *state, const struct child_record *ch
     state_load_child(state, next);
 }
 
+/* `cause` is "a message" or "an alarm". */
+static void record_interruption(struct state *state, struct child_record *next, const char *cause)
+{
+    g_autofree char *text =
+        g_strdup_printf("the handler of %s failed or was stopped after it had committed a part of "
+                        "its work, so it does not run again",
+                        cause);
+    child_record_incident(state, next, text);
+    state_record_child(state, next, "handler_interrupted", text);
+}
+
+void state_writes_end_epoch(struct state *state, struct child_record *next)
+{
+    child_drop_results(next);
+    if (!stored_state_message(next->stored).alarm_is_begun) return;
+    Brood__StoredState change = BROOD__STORED_STATE__INIT;
+    MESSAGE_SET(&change, alarm_is_begun, false);
+    stored_state_update(&next->stored, &change);
+    record_interruption(state, next, "an alarm");
+}
+
 static void store(struct state *state, const struct child_record *child,
                   const struct stored_state *stored, struct inbox_write *write,
                   const Brood__StateRequest *request)
@@ -133,8 +154,9 @@ static void store(struct state *state, const struct child_record *child,
     bool is_first = stored_state_text(child->stored) == NULL && stored_state_text(stored) != NULL;
     struct child_record *next = child_copy(child);
     child_write_state(state, next, stored);
-    bool has_incident = write->has_interrupted;
     inbox_write_apply(write, state, next);
+    if (write->has_interrupted) record_interruption(state, next, "a message");
+    if (request->alarm_is_interrupted) record_interruption(state, next, "an alarm");
     if (child->removing) removed_data_update_state(state, next);
     if (request->handoff && child_owes_handoff(child)) {
         handoff_record_export(state, next);
@@ -142,7 +164,7 @@ static void store(struct state *state, const struct child_record *child,
     } else if (is_first) {
         next->wanted_index = state->index; /* Assignment.has_state has changed */
         child_store(state, next, "state_stored");
-    } else if (has_incident) {
+    } else if (write->has_interrupted || request->alarm_is_interrupted) {
         child_store(state, next, NULL);
     } else {
         /* No decision depends on the state, so a write neither wakes watchers nor fails a request
@@ -229,7 +251,9 @@ Brood__StateResponse *state_request_apply(struct state *state, const Brood__Repo
     bool uses_state = request->change != NULL || request->load;
     bool is_holder = is_assigned && (!uses_state || owns_state(state, child));
     Brood__StateResponse__Refusal refusal = is_holder ? REFUSAL(NONE) : REFUSAL(NOT_ASSIGNED);
-    if (is_holder && request->change != NULL)
+    if (is_holder && request->is_adopted && inbox_is_from_backup(state, child))
+        refusal = REFUSAL(STALE_INBOX);
+    else if (is_holder && request->change != NULL)
         refusal = apply_change(state, child, request, report->disk_is_low);
     bool has_stored = is_holder && request->change != NULL && refusal == REFUSAL(NONE);
 

@@ -20,6 +20,10 @@ Brood__StateResponse *state_response_new(const struct child_record *child, uint6
 Brood__StateResponse *inbox_response_new(const struct child_record *child, uint64_t after,
                                          uint64_t index, size_t *budget_bytes);
 
+/* For a record that is being edited, and whose assignment has ended: removes the replies to its
+ * process, and reports the handler of an alarm that it has not finished. */
+void state_writes_end_epoch(struct state *state, struct child_record *next);
+
 /* Checks an operator's replacement of `old` (NULL: nothing) by `text` (NULL: a deletion), for a
  * child with this spec. Returns false with a fault if it is invalid or exceeds a limit. */
 bool state_replacement_check(const struct state *state, const struct spec *spec,

@@ -33,11 +33,33 @@ static bool has_record(const struct state *state, const char *name)
     return key_exists(state, name) || removed_data_table_of(state, name) != NULL;
 }
 
-/* Whether it can neither be returned nor stay where it comes from. */
+/* Whether an application other than this one has the name, or the removed data of that name. */
+static bool is_taken(const struct state *state, const char *name, const char *application)
+{
+    g_autofree char *service_name = key_name_service(name);
+    const struct workload *service =
+        service_name != NULL ? state_service(state, service_name) : NULL;
+    const struct child_record *child = state_child(state, name);
+    const char *owner;
+    if (service != NULL || child != NULL) {
+        owner = (service != NULL ? service->wanted->spec : child->spec)->application;
+    } else {
+        const struct key_table *table = removed_data_table_of(state, name);
+        if (table == NULL) return false;
+        owner = table->head->application;
+    }
+    return strcmp(owner ?: "", application ?: "") != 0;
+}
+
+/* Whether it can neither be returned nor stay where it comes from. A message that a deleted key
+ * leaves to the next may have outlived its sender. */
 static bool is_last_copy(const struct state *state, const struct letter *letter)
 {
-    return letter->message->from == NULL &&
-           (letter->original == NULL || !has_record(state, letter->origin));
+    const Brood__InboxMessage *message = letter->message;
+    if (message->from == NULL)
+        return letter->original == NULL || !has_record(state, letter->origin);
+    return message->index != 0 && (!has_record(state, message->from) ||
+                                   is_taken(state, message->from, message->application));
 }
 
 static bool has_last_copy(const struct state *state, const GPtrArray *letters)
@@ -67,7 +89,9 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
     if (service->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has no workers: its count is not 'on_demand'", service_name);
-    if (!check_channel(service->wanted->spec, service_name, fault)) return false;
+    if (!check_channel(service->wanted->spec, service_name, fault) &&
+        !has_last_copy(state, letters))
+        return false;
     if (key_exists(state, name)) return true;
     if (!needs_new_key(state, name, letters)) return state_no_child(state, name, "", fault);
     if (!key_check(key_name_key(name), fault)) return false;
@@ -119,9 +143,7 @@ static void keep(struct state *state, const char *name, const GPtrArray *message
     }
     struct key_table *table = removed_data_table_of(state, name);
     if (table == NULL) {
-        g_autofree char *text = g_strdup_printf(
-            "messages that could not be returned were erased with its data: %u", messages->len);
-        state_add_event(state, BROOD__EVENT__TOPIC__CHILD, "messages_erased", name, -1, -1, text);
+        state_record_erased_messages(state, name, messages->len);
         return;
     }
     struct key_record *next = key_copy(key_table_get(table, name));
@@ -147,24 +169,12 @@ static void groups_add(GTree *groups, char *name, void *item)
     g_ptr_array_add(group, item);
 }
 
-/* Whether a returned message would reach another application, which has taken its sender's name. */
+/* Whether a returned message would reach another application. */
 static bool is_for_stranger(const struct state *state, const struct letter *letter)
 {
     const Brood__InboxMessage *message = letter->message;
-    if (message->kind != INBOX_KIND(UNDELIVERED) || message->index != 0) return false;
-    g_autofree char *service_name = key_name_service(letter->to);
-    const struct workload *service =
-        service_name != NULL ? state_service(state, service_name) : NULL;
-    const struct child_record *child = state_child(state, letter->to);
-    const char *owner;
-    if (service != NULL || child != NULL) {
-        owner = (service != NULL ? service->wanted->spec : child->spec)->application;
-    } else {
-        const struct key_table *table = removed_data_table_of(state, letter->to);
-        if (table == NULL) return false;
-        owner = table->head->application;
-    }
-    return strcmp(owner ?: "", message->application ?: "") != 0;
+    return message->kind == INBOX_KIND(UNDELIVERED) && message->index == 0 &&
+           is_taken(state, letter->to, message->application);
 }
 
 static void keep_original(struct letter *letter, GTree *kept)
@@ -177,9 +187,10 @@ static void keep_original(struct letter *letter, GTree *kept)
 static void bounce(struct state *state, struct letter *letter, const struct fault *why, GTree *kept)
 {
     Brood__InboxMessage *message = letter->message;
-    if (message->from != NULL)
+    bool is_last = is_last_copy(state, letter);
+    if (message->from != NULL && !is_last)
         state_post(state, letter_new(message->from, inbox_return_new(message, why)));
-    else if (is_last_copy(state, letter) || state_removed_key(state, letter->to) != NULL)
+    else if (is_last || state_removed_key(state, letter->to) != NULL)
         groups_add(kept, letter->to, message);
     else keep_original(letter, kept);
 }
@@ -224,6 +235,7 @@ static void deliver_round(struct state *state, const GPtrArray *letters)
             groups_add(results, letter->to, letter->message);
         else if (!is_for_stranger(state, letter)) groups_add(addressed, letter->to, letter);
         else if (letter->original != NULL) keep_original(letter, kept);
+        else state_record_erased_messages(state, letter->to, 1);
     }
     EACH_TREE_KEY (const char, name, addressed)
         deliver_group(state, name, g_tree_lookup(addressed, name), kept);
@@ -297,7 +309,8 @@ size_t inbox_drop(struct state *state, const char *name, const Brood__InboxMessa
     fault_set(&why, FAULT_GONE, "", "an operator has dropped it from the inbox of '%s'", name);
     EACH_INBOX_MESSAGE (message, inbox) {
         if (only != NULL ? message != only : message->state != INBOX_STATE(SET_ASIDE)) continue;
-        if (message->from != NULL && has_record(state, message->from))
+        if (message->from != NULL && has_record(state, message->from) &&
+            !is_taken(state, message->from, message->application))
             state_post(state, letter_new(message->from, inbox_return_new(message, &why)));
         inbox_remove(next, message);
     }

@@ -141,7 +141,7 @@ static void post_interruption(struct state *state, const char *name,
     inbox_apply(scratch, &crash, state->stamp_ms, &result);
     if (result != NULL) state_post(state, letter_new(message->from, result));
     state_add_event(
-        state, BROOD__EVENT__TOPIC__CHILD, "message_interrupted", name, -1, -1,
+        state, BROOD__EVENT__TOPIC__CHILD, "handler_interrupted", name, -1, -1,
         "it was removed while the handler of a message had committed a part of its work");
 }
 
@@ -188,6 +188,14 @@ void child_post_inbox(struct state *state, struct child_record *next, enum inbox
     }
     child_change_inbox(state, next, rest, INBOX_EDIT);
     g_ptr_array_extend_and_steal(state->inboxes->letters, newer);
+}
+
+void state_record_erased_messages(struct state *state, const char *name, size_t count)
+{
+    if (count == 0) return;
+    g_autofree char *text = g_strdup_printf(
+        "messages that could not be returned were erased with its data: %zu", count);
+    state_add_event(state, BROOD__EVENT__TOPIC__CHILD, "messages_erased", name, -1, -1, text);
 }
 
 void child_inherit_inbox(const struct state *state, struct child_record *next,

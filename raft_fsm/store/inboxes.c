@@ -14,7 +14,7 @@ static GTree *names_new(void)
     return g_tree_new_full(compare_keys, NULL, g_free, NULL);
 }
 
-static void count_name(GTree *names, const char *name, bool one_more)
+void names_count(GTree *names, const char *name, bool one_more)
 {
     size_t count = GPOINTER_TO_SIZE(g_tree_lookup(names, name));
     count = one_more ? count + 1 : count - 1;
@@ -29,7 +29,7 @@ static void count_edge(GTree *edges, const char *sender, const char *recipient, 
         recipients = names_new();
         g_tree_insert(edges, g_strdup(sender), recipients);
     }
-    count_name(recipients, recipient, one_more);
+    names_count(recipients, recipient, one_more);
     if (g_tree_nnodes(recipients) == 0) g_tree_remove(edges, sender);
 }
 
@@ -117,8 +117,8 @@ void inboxes_count(struct inboxes *inboxes, const char *workload, const char *na
         else own->failing += step;
     }
     own->bytes = one_more ? own->bytes + inbox_size(inbox) : own->bytes - inbox_size(inbox);
-    count_name(own->names, name, one_more);
-    if (is_troubled) count_name(own->troubled, name, one_more);
+    names_count(own->names, name, one_more);
+    if (is_troubled) names_count(own->troubled, name, one_more);
     if (own->messages == 0) g_tree_remove(inboxes->workloads, workload);
     count_senders(inboxes, name, inbox, one_more);
 }

@@ -27,6 +27,9 @@ void letter_free(struct letter *letter);
 struct letter *letter_new_send(const struct state *state, const struct child_record *sender,
                                const Brood__InboxOperation *send);
 
+/* Changes the count of a name in a tree that owns its keys, and has only those that count. */
+void names_count(GTree *names, const char *name, bool one_more);
+
 struct inboxes {
     GTree *workloads; /* name → workload_inboxes */
     /* Each maps a sender to a tree whose keys are recipients. */
@@ -81,6 +84,8 @@ void state_post_inbox(struct state *state, const char *name, const struct inbox 
                       enum inbox_fate fate);
 /* The same for a child whose process is still running. It keeps the messages that it is using. */
 void child_post_inbox(struct state *state, struct child_record *next, enum inbox_fate fate);
+/* Adds the event for `count` messages, if any, that are erased with the removed data of `name`. */
+void state_record_erased_messages(struct state *state, const char *name, size_t count);
 /* Gives a new child, which is being edited, the messages that were kept with removed data. */
 void child_inherit_inbox(const struct state *state, struct child_record *next,
                          const struct inbox *kept);

@@ -90,6 +90,11 @@ void removed_table_remove(struct state *state, struct key_table *table,
 
 static void drop_table(struct state *state, struct key_table *table)
 {
+    size_t messages = 0;
+    struct name_cursor names = name_set_after(table->indexes[KEYS_WITH_MESSAGES], NULL);
+    for (const struct key_record *key; (key = key_of_name(name_cursor_next(&names))) != NULL;)
+        messages += inbox_count(key->inbox);
+    state_record_erased_messages(state, table->head->workload, messages);
     g_tree_steal(state->keys->removed, table->head);
     files_record_dropped_table(state, table);
     g_ptr_array_add(state->keys->dropped, table);

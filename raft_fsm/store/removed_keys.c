@@ -163,6 +163,7 @@ void removed_key_purge(struct state *state, const char *name)
     for (struct key_table *table; (table = find_keeper(state, name)) != NULL;) {
         const struct key_record *key = key_table_get(table, name);
         files_record_release(state, key->name, key->files, key->copy_epoch);
+        state_record_erased_messages(state, name, inbox_count(key->inbox));
         removed_table_remove(state, table, key);
     }
 }

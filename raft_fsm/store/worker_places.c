@@ -6,6 +6,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/inboxes.h"
+#include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/worker_health.h"
@@ -117,20 +118,12 @@ uint32_t worker_places_waiting(const struct worker_places *places)
                       g_tree_nnodes(places->awaited));
 }
 
-static void count_awaited(GTree *awaited, const char *name, bool one_more)
-{
-    size_t count = GPOINTER_TO_SIZE(g_tree_lookup(awaited, name));
-    count = one_more ? count + 1 : count - 1;
-    if (count > 0) g_tree_insert(awaited, g_strdup(name), GSIZE_TO_POINTER(count));
-    else g_tree_remove(awaited, name);
-}
-
 void keys_count_awaited(struct state *state, const struct child_record *child, bool one_more)
 {
     EACH_REPEATED (const char, name, child->assigned, awaits)
-        count_awaited(state->keys->awaited, name, one_more);
+        names_count(state->keys->awaited, name, one_more);
     if (child->assigned->refused_by != NULL)
-        count_awaited(state->keys->awaited, child->assigned->refused_by, one_more);
+        names_count(state->keys->awaited, child->assigned->refused_by, one_more);
 }
 
 bool state_is_awaited(const struct state *state, const char *name)

@@ -572,9 +572,9 @@ class DevCluster(Cluster):
             server.get("version", "?") for server in self.api("GET", "/v1/cluster")["servers"]
         )
 
-    def restore(self, snapshot):
+    def restore(self, snapshot, meanwhile=lambda: None):
         """Replaces the only server by one that is restored from the file. Returns when all agents
-        have registered with it."""
+        have registered with it. `meanwhile` is called while there is no server."""
         home, old = (
             os.path.join(self.data, "server-1"),
             self.api("GET", "/v1/cluster")["servers"][0],
@@ -596,6 +596,7 @@ class DevCluster(Cluster):
         wait_until("the server has exited", lambda: not process_alive(pid))
         shutil.rmtree(home)
         os.rename(f"{home}.new", home)
+        meanwhile()
         self.programs["dev"].thaw()
         self.wait_ready()
 

@@ -43,6 +43,8 @@ static void read_member(struct json_text key, struct json_text value, void *data
         parsing->type = value;
     } else if (is_text(key, "id")) {
         line->id = read_number(value);
+    } else if (is_text(key, "passed_to")) {
+        line->passed_to = read_number(value);
     } else if (is_text(key, "body")) {
         line->body = value;
     } else if (is_text(key, "state")) {

@@ -37,6 +37,7 @@ struct channel_line {
     uint64_t id;         /* 0: it names none */
     struct json_text body, error, state;
     struct json_text calls; /* the array of the unanswered calls that have a part in its changes */
+    uint64_t passed_to;     /* the call whose caller gets the same error, or 0 */
     bool has_alarm, deletes_key, has_idempotency_key;
     uint64_t alarm_at_ms; /* since 1970; 0 cancels the alarm */
     uint64_t timeout_ms;  /* 0: it has none, or an impossible one */

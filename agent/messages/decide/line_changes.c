@@ -182,7 +182,7 @@ static void consume_part(struct consumed *consumed, struct open_call *call, uint
 {
     if (call->is_begun) return;
     call->is_begun = true;
-    consumed->has_alarm |= call->kind == OPEN_ALARM;
+    if (call->kind == OPEN_ALARM) consumed->alarm = ALARM_BEGUN;
     if (call->kind == OPEN_KEYED_CALL)
         receipt_lines_append(consumed->receipts, call->receipt_id, date_s,
                              (struct call_receipt){.kind = RECEIPT_BEGUN});
@@ -203,15 +203,15 @@ static void consume_reply(struct consumed *consumed, struct open_call *call,
     if (is_partial) consume_part(consumed, call, date_s);
     if (call->kind == OPEN_MESSAGE)
         g_ptr_array_add(consumed->operations, operation_of(reply, call->message));
-    else if (call->kind == OPEN_ALARM) consumed->has_alarm |= reply->error.size == 0;
-    else if (!is_partial && !is_transient)
+    else if (call->kind == OPEN_ALARM && reply->error.size == 0) consumed->alarm = ALARM_FINISHED;
+    else if (call->kind == OPEN_KEYED_CALL && !is_partial && !is_transient)
         receipt_lines_append(consumed->receipts, call->receipt_id, date_s, receipt_of(reply));
 }
 
 struct consumed line_changes_consume(const struct line_changes *changes, const GArray *lines,
                                      GArray *open_calls, uint32_t date_s)
 {
-    struct consumed consumed = {g_string_new(NULL), g_ptr_array_new(), false};
+    struct consumed consumed = {g_string_new(NULL), g_ptr_array_new(), ALARM_UNTOUCHED};
     find_involved(changes, lines, open_calls);
     EACH_ELEMENT (const struct channel_line, line, lines) {
         struct open_call *call = is_reply(line) ? open_calls_find(open_calls, line->id) : NULL;

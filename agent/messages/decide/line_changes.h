@@ -36,7 +36,7 @@ struct line_changes line_changes_of(const GArray *lines, const GArray *open_call
 struct consumed {
     GString *receipts;     /* of calls with keys */
     GPtrArray *operations; /* Brood__InboxOperation, on messages; without a free function */
-    bool has_alarm;
+    enum alarm_step { ALARM_UNTOUCHED, ALARM_BEGUN, ALARM_FINISHED } alarm;
 };
 /* For a line that will be stored: removes the calls that it answers from `open_calls`, and marks
  * those that it stores a first part of. The caller owns the result's members. */

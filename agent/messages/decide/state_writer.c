@@ -22,7 +22,7 @@ struct batch {
     bool has_handoff, has_resend;
     bool has_own_write; /* outside a hand-off, so the process has gone on from it */
     bool has_reply;     /* to a call */
-    bool ends_trial;
+    bool ends_trial, has_interrupted_alarm;
 };
 
 /* What the servers may yet discard. */
@@ -36,6 +36,7 @@ struct state_writer {
     bool may_be_applied; /* a failed request had some of the pending changes */
     bool has_timed_out;  /* and no response has arrived since */
     bool is_unassigned;  /* the servers have refused this epoch; it may yet be adopted */
+    bool has_adopted;    /* a process that an earlier agent had given the state */
     enum trial trial;
     bool is_worker;
     uint64_t base_index; /* that the servers have for `committed`; 0: unknown */
@@ -99,6 +100,7 @@ static void batch_prepend(struct batch *batch, struct batch *earlier)
     batch->has_own_write |= earlier->has_own_write;
     batch->has_reply |= earlier->has_reply;
     batch->ends_trial |= earlier->ends_trial;
+    batch->has_interrupted_alarm |= earlier->has_interrupted_alarm;
     batch_clear(earlier);
 }
 
@@ -136,6 +138,11 @@ static bool has_text(const struct stored_state *stored)
 static bool has_alarm(const struct stored_state *stored)
 {
     return stored->has_alarm_at;
+}
+
+static bool has_alarm_step(const struct stored_state *stored)
+{
+    return stored->has_alarm_is_begun;
 }
 
 static bool has_deletion(const struct stored_state *stored)
@@ -211,6 +218,19 @@ static bool is_deleted(const struct state_writer *writer)
     return find_newest(writer, has_deletion) != NULL;
 }
 
+static bool is_alarm_begun(const struct state_writer *writer)
+{
+    const struct stored_state *newest = find_newest(writer, has_alarm_step);
+    return newest != NULL && newest->alarm_is_begun;
+}
+
+/* Its handler has failed or ended after a commit, possibly under an earlier agent. */
+static bool is_alarm_interrupted(const struct state_writer *writer)
+{
+    return is_alarm_begun(writer) && !open_calls_have(writer->open_calls, OPEN_ALARM) &&
+           !is_deleted(writer);
+}
+
 /* ------------------------------------------------------------------ the process */
 
 static void require_restart(struct state_writer *writer, const char *reason, bool is_failure)
@@ -224,6 +244,7 @@ void state_writer_begin_process(struct state_writer *writer, enum channel_mark m
 {
     bool has_no_state = writer->committed != NULL && state_writer_text(writer) == NULL;
     writer->is_delivered = mark != MARK_NEW || has_no_state;
+    writer->has_adopted |= mark != MARK_NEW;
     writer->restart_reason = NULL;
     writer->last_drop = WRITE_COMMITTED;
     awaited_calls_clear(&writer->awaited);
@@ -372,7 +393,7 @@ bool state_writer_is_partial(const struct state_writer *writer, const char *rece
 uint64_t state_writer_next_alarm_ms(const struct state_writer *writer)
 {
     if (writer->committed == NULL || admit_any(writer) != ADMISSION_DELIVER) return 0;
-    if (open_calls_have(writer->open_calls, OPEN_ALARM)) return 0;
+    if (open_calls_have(writer->open_calls, OPEN_ALARM) || is_alarm_begun(writer)) return 0;
     uint64_t at_ms = writer->committed->alarm_at_ms;
     return state_writer_alarm_at_ms(writer) == at_ms ? at_ms : 0;
 }
@@ -485,8 +506,11 @@ static uint64_t last_receipt_number(const struct state_writer *writer)
 
 /* An alarm that is set while it fires must outlast the handler, even if its time is the same. */
 static void take_alarm(struct state_writer *writer, const struct line_changes *changes,
-                       bool is_consumed, Brood__StoredState *change)
+                       enum alarm_step step, Brood__StoredState *change)
 {
+    bool is_consumed = step != ALARM_UNTOUCHED;
+    if (is_consumed && is_alarm_begun(writer) != (step == ALARM_BEGUN))
+        MESSAGE_SET(change, alarm_is_begun, step == ALARM_BEGUN);
     if (changes->has_alarm) {
         if (writer->committed == NULL || changes->alarm_at_ms != state_writer_alarm_at_ms(writer))
             MESSAGE_SET(change, alarm_at, changes->alarm_at_ms);
@@ -532,13 +556,14 @@ static void queue_change(struct state_writer *writer, const struct line_changes 
     g_autofree char *text = NULL;
     if (changes->state.size > 0 && !is_current_text(writer, changes->state))
         change.text = text = g_strndup(changes->state.text, changes->state.size);
-    take_alarm(writer, changes, consumed.has_alarm, &change);
+    take_alarm(writer, changes, consumed.alarm, &change);
     if (changes->deletes_key) MESSAGE_SET(&change, deletes_key, true);
     /* The other handlers can no longer commit, and the stop would wait for them. */
     if (changes->deletes_key) awaited_calls_give_up(&writer->awaited);
     bool is_remembered =
         text != NULL || change.has_alarm_at || changes->sends || changes->deletes_key;
-    if (!is_remembered && receipts->len == 0 && !has_operations) return;
+    if (!is_remembered && receipts->len == 0 && !has_operations && !change.has_alarm_is_begun)
+        return;
     if (receipts->len > 0) {
         change.receipts = receipts->str;
         MESSAGE_SET(&change, receipt_total,
@@ -627,7 +652,8 @@ bool state_writer_has_request(const struct state_writer *writer, uint64_t now_ms
     if (queued->change != NULL || queued->position != 0) return true;
     if (writer->is_unassigned) return false;
     return writer->committed == NULL || queued->ends_trial || writer->resent != NULL ||
-           mail_has_request(writer->mail) || writer->awaited.report_ms <= now_ms;
+           is_alarm_interrupted(writer) || mail_has_request(writer->mail) ||
+           writer->awaited.report_ms <= now_ms;
 }
 
 /* Returns NULL if the whole text must be sent. */
@@ -658,6 +684,14 @@ static void add_archive_part(struct state_writer *writer, Brood__StateRequest *r
     if (writer->sent.change == NULL) MESSAGE_SET(request, resend, true);
 }
 
+static void end_interrupted_alarm(struct state_writer *writer)
+{
+    Brood__StoredState change = BROOD__STORED_STATE__INIT;
+    MESSAGE_SET(&change, alarm_is_begun, false);
+    stored_state_update(&writer->queued.change, &change);
+    writer->queued.has_interrupted_alarm = true;
+}
+
 Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
 {
     g_assert(state_writer_has_request(writer, UINT64_MAX - 1));
@@ -667,9 +701,11 @@ Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
     request->awaited = awaited_calls_take_change(&writer->awaited);
     writer->has_sent_awaited = request->awaited != NULL;
     if (writer->committed == NULL) MESSAGE_SET(request, load, true);
+    if (writer->committed == NULL && writer->has_adopted) MESSAGE_SET(request, is_adopted, true);
     /* Their numbers continue from the stored one. */
     if (writer->committed == NULL && mail_pending_bytes(writer->mail) > 0) return request;
 
+    if (is_alarm_interrupted(writer)) end_interrupted_alarm(writer);
     writer->sent = writer->queued;
     writer->queued = (struct batch){.change = NULL};
     Brood__StoredState change = stored_state_message(writer->sent.change);
@@ -683,6 +719,7 @@ Brood__StateRequest *state_writer_begin_request(struct state_writer *writer)
     if (writer->sent.has_handoff) MESSAGE_SET(request, handoff, true);
     if (writer->sent.has_resend) MESSAGE_SET(request, resend, true);
     if (writer->sent.ends_trial) MESSAGE_SET(request, has_served, true);
+    if (writer->sent.has_interrupted_alarm) MESSAGE_SET(request, alarm_is_interrupted, true);
     return request;
 }
 
@@ -778,6 +815,10 @@ enum write_outcome state_writer_end_request(struct state_writer *writer,
         state_writer_fail_request(writer, false);
         return WRITE_UNKNOWN;
     }
+    if (response->refusal == REFUSAL(STALE_INBOX) && writer->committed == NULL &&
+        writer->is_delivered)
+        require_restart(writer, "it may have handled messages that a backup has brought back",
+                        false);
     bool is_refused = outcome != WRITE_COMMITTED;
     g_autoptr(GArray) finished = is_refused ? drop_changes(writer, outcome) : NULL;
     if (!is_refused) commit_sent(writer);

@@ -18,6 +18,7 @@ const BACKLOG = 512; // handlers that wait for their turn, beyond which the chan
 const READ_TIMEOUT_MS = 5000;
 const TIMEOUT_MS_MAX = 600_000;
 const RESULT_MARGIN_MS = 5000; // an agent that crashes forgets the timeouts of calls
+const UNHANDLED = { code: 'unhandled', detail: 'the worker has no handler for undelivered messages' };
 
 class BroodError extends Error {
   constructor(message, code = 'rejected') {
@@ -123,6 +124,8 @@ class Run {
   resume = null; // to call when it has all results, or has made a further call
   resumed = null; // a promise, while it awaits calls
   refusals = []; // lines "undelivered" that it has yet to handle
+  raised = null; // a promise: the last of them has been thrown
+  hasReturned = false;
   messages = [];
   alarm = undefined; // unchanged
   deletes = false;
@@ -132,7 +135,7 @@ class Run {
   constructor(connection, line = {}) {
     this.connection = connection;
     this.sender = line.from;
-    this.hasCaller = (line.type ?? 'message') === 'message' && !line.one_way;
+    this.line = line;
     this.lineId = line.id; // until its first commit has consumed that line
   }
 
@@ -159,9 +162,30 @@ class Run {
     this.resume?.();
     await (this.resumed ??= this.awaitResults());
     const line = await result.line;
-    if (line.type === 'undelivered') throw callError(line.body.error);
+    if (line.type === 'undelivered') {
+      await (this.raised = this.awaitStandstill(this.raised));
+      line.isRaised = !this.hasReturned;
+      throw callError(line.body.error);
+    }
     if (line.error !== undefined) throw callError(line.error);
     return line.body;
+  }
+
+  // Promise.all discards all errors but the first. So each refusal is thrown only when the handler can
+  // do nothing else, and one for which it does not wait goes to onUndelivered.
+  async awaitStandstill(earlier) {
+    await earlier;
+    do {
+      await this.resumed?.catch(() => {});
+      await new Promise((resolve) => setImmediate(resolve));
+    } while (this.resumed !== null);
+  }
+
+  // Removes the refusals that the handler has been told of, and returns their ids.
+  takeRaised() {
+    const raised = this.refusals.filter((line) => line.isRaised);
+    this.refusals = this.refusals.filter((line) => !line.isRaised);
+    return raised.map((line) => line.id);
   }
 
   // Commits the calls, and lets other handlers run until all of them have their results.
@@ -364,19 +388,28 @@ class Connection {
     }
     run.alarm = undefined;
     this.addToBatch(run.messages.splice(0));
-    if (hasEffect || isFinal) this.acknowledgeRefusals(run);
+    if (hasEffect || isFinal) this.addToBatch(run.takeRaised().map((id) => `{"type":"reply","id":${id},"body":null}`));
+    if (isFinal) this.returnRefusals(run);
   }
 
-  acknowledgeRefusals(run) {
-    this.addToBatch(run.refusals.splice(0).map(({ id }) => `{"type":"reply","id":${id},"body":null}`));
+  returnRefusals(run) {
+    for (const line of run.refusals.splice(0)) this.returnMessage(line);
+  }
+
+  // Without onUndelivered, the caller gets the error instead. Only the agent knows whether it is still waiting.
+  passRefusalsOn(run) {
+    const { type, id: passedTo } = run.line;
+    if (type !== undefined && passedTo === undefined) return;
+    const outcome = type === undefined ? { body: null } : { error: UNHANDLED, passed_to: passedTo };
+    this.addToBatch(run.takeRaised().map((id) => JSON.stringify({ type: 'reply', id, ...outcome })));
   }
 
   rollBack(run) {
     this.state = this.snapshot === null ? JSON.parse(this.text) : this.snapshot.state;
     for (const [container, members] of this.snapshot?.copies ?? []) restore(container, members);
     Object.assign(run, { messages: [], alarm: undefined, deletes: false });
-    if (this.options.onUndelivered === undefined && run.hasCaller) this.acknowledgeRefusals(run); // who gets the error
-    for (const line of run.refusals.splice(0)) this.returnMessage(line);
+    if (this.options.onUndelivered === undefined) this.passRefusalsOn(run);
+    this.returnRefusals(run);
   }
 
   addToBatch(objects) {
@@ -444,6 +477,7 @@ class Connection {
       try {
         result = await this.currentRun.run(run, handler, new Worker(run), run);
       } finally {
+        run.hasReturned = true;
         while (run.resumed !== null) await run.resumed; // it has not awaited all of its calls
       }
       const body = replyId !== undefined ? encodeValue(result, 'reply') : null;
@@ -495,9 +529,7 @@ class Connection {
   }
 
   async handleUndelivered(worker, { to, key, body, error }) {
-    if (this.options.onUndelivered === undefined) {
-      throw new BroodError('the worker has no handler for undelivered messages', 'unhandled');
-    }
+    if (this.options.onUndelivered === undefined) throw new BroodError(UNHANDLED.detail, UNHANDLED.code);
     await this.options.onUndelivered(worker, { to, key, body }, callError(error));
   }
 

@@ -45,6 +45,8 @@ _BATCH_BYTES, _BATCH_OBJECTS, _BATCH_SECONDS = 32 * 1024, 256, 0.002
 _BACKLOG = 512  # handlers that wait for their turn, beyond which the channel is not read
 _TIMEOUT_SECONDS_MAX = 600
 _RESULT_MARGIN_SECONDS = 5  # an agent that crashes forgets the timeouts of calls
+_UNWINDING_ROUNDS = 32  # of the event loop; an exception takes two to pass each asyncio.gather
+_UNHANDLED = {"code": "unhandled", "detail": "the worker has no handler for undelivered messages"}
 _UNCHANGED: Any = object()
 
 
@@ -140,7 +142,7 @@ class Worker:
     def __init__(self, connection: Connection, line: dict[str, Any]) -> None:
         self._connection = connection
         self._sender: str | None = line.get("from")
-        self._has_caller = line.get("type", "message") == "message" and "one_way" not in line
+        self._line = line
         self._line_id: int | None = line.get("id")  # until its first commit has consumed that line
         self._fired_alarm: int | None = None  # _alarm_changes, until it has cleared its alarm
         self._has_turn = False
@@ -148,6 +150,7 @@ class Worker:
         self._must_resume = asyncio.Event()  # it has all results, or has made a further call
         self._resumed: asyncio.Task[None] | None = None  # while it awaits calls
         self._refusals: list[dict[str, Any]] = []  # lines "undelivered" that it has yet to handle
+        self._raising = asyncio.Lock()  # for one of them at a time
         self._reset()
 
     def _reset(self) -> None:
@@ -259,6 +262,10 @@ class Worker:
     async def _await_reply(self, resumed: asyncio.Task[None], result: asyncio.Future[Any]) -> Any:
         try:
             await self._await_turn(resumed)
+            resumed.result()
+            line = result.result()
+            if line["type"] == "undelivered":
+                await self._await_standstill()
         except asyncio.CancelledError:
             result.cancel()
             # The code that catches the cancellation may use the state.
@@ -267,14 +274,28 @@ class Worker:
                     await self._await_turn(resumed)
             resumed.result()
             raise
-        resumed.result()
-        line = result.result()
         if line["type"] == "undelivered":
             line["is_raised"] = True
             raise _call_error(line["body"]["error"])
         if "error" in line:
             raise _call_error(line["error"])
         return line["body"]
+
+    async def _await_standstill(self) -> None:
+        """asyncio.gather discards all exceptions but the first. So each refusal is raised only when
+        the handler can do nothing else, and one for which it does not wait goes to
+        `on_undelivered`."""
+        async with self._raising:
+            rounds = 0
+            while self._resumed is not None or (self._has_turn and rounds < _UNWINDING_ROUNDS):
+                rounds = 0 if self._resumed is not None else rounds + 1
+                await (asyncio.wait([self._resumed]) if self._resumed else asyncio.sleep(0))
+
+    def _take_raised(self) -> list[int]:
+        """Removes the refusals that the handler has been told of, and returns their ids."""
+        raised = [line["id"] for line in self._refusals if "is_raised" in line]
+        self._refusals = [line for line in self._refusals if "is_raised" not in line]
+        return raised
 
     def _is_suspended(self, resumed: asyncio.Task[None]) -> bool:
         """Another task of the handler may have made the next call since `resumed` has ended."""
@@ -419,16 +440,22 @@ class Connection:
         worker._reset()
         worker._deletes = deletes
         self._add_to_batch(*messages)
-        if has_effect or is_final:
-            self._acknowledge_refusals(worker)
+        if worker._refusals and (has_effect or is_final):
+            self._reply_to_raised(worker, body=None)
         if is_final:  # it has not awaited these calls
             self._return_refusals(worker)
 
-    def _acknowledge_refusals(self, worker: Worker) -> None:
-        for line in worker._refusals:
-            if "is_raised" in line:
-                self._add_to_batch(b'{"type":"reply","id":%d,"body":null}' % line["id"])
-        worker._refusals = [line for line in worker._refusals if "is_raised" not in line]
+    def _reply_to_raised(self, worker: Worker, **outcome: Any) -> None:
+        for number in worker._take_raised():
+            self._add_to_batch(_encode({"type": "reply", "id": number, **outcome}))
+
+    def _pass_refusals_on(self, worker: Worker) -> None:
+        """Without `on_undelivered`, the caller gets the error instead. Only the agent knows
+        whether it is still waiting."""
+        if not worker._line:  # a transaction
+            self._reply_to_raised(worker, body=None)
+        elif "id" in worker._line:
+            self._reply_to_raised(worker, error=_UNHANDLED, passed_to=worker._line["id"])
 
     def _return_refusals(self, worker: Worker) -> None:
         while worker._refusals:
@@ -443,8 +470,8 @@ class Connection:
                 container.clear()
                 (container.update if isinstance(container, dict) else container.extend)(members)
         worker._reset()
-        if self._on_undelivered is None and worker._has_caller:  # who gets the error
-            self._acknowledge_refusals(worker)
+        if self._on_undelivered is None:
+            self._pass_refusals_on(worker)
         self._return_refusals(worker)
 
     def _add_to_batch(self, *objects: bytes) -> None:
@@ -556,7 +583,7 @@ class Connection:
 
     async def _handle_undelivered(self, worker: Worker, notice: dict[str, Any]) -> None:
         if self._on_undelivered is None:
-            raise Error("the worker has no handler for undelivered messages", "unhandled")
+            raise Error(**_UNHANDLED)
         message = Message(notice["to"], notice.get("key"), notice["body"])
         result = self._on_undelivered(worker, message, _call_error(notice["error"]))
         if hasattr(result, "__await__"):

@@ -318,6 +318,39 @@ START_TEST(a_deleted_key_is_created_again_for_a_message_that_exists_nowhere_else
 }
 END_TEST
 
+START_TEST(a_message_that_outlives_its_sender_and_its_key_gets_a_new_key_beyond_the_limits)
+{
+    wake("web/a");
+    DO(commit("log", send_to("web/a", "1")));
+    DO(service_request("{'name':'log','kind':'remove','purge':true}"));
+    bring_up("log");
+    if (_i == 1)
+        DO(apply_manifest("{'application':'other','update':{},'children':["
+                          "{'name':'log','command':['l'],'channel':true}]}"));
+    deploy(apply_manifest("{'application':'shop','update':{},'children':[{'name':'web',"
+                          "'command':['1']," KEYS ",'on_demand':{'key_pattern':'b'}}]}"));
+    Brood__Command *command = report_state(state, "web/a", "0");
+    MESSAGE_SET(request_of(command)->change, deletes_key, true);
+    DO(command);
+    bring_up("web/a");
+    EXPECT_INBOX("web/a", "1");
+}
+END_TEST
+
+START_TEST(an_alarm_whose_node_has_not_finished_it_is_an_incident)
+{
+    wake("web/a");
+    Brood__Command *command = report_state(state, "web/a", "0");
+    MESSAGE_SET(request_of(command)->change, alarm_is_begun, true);
+    DO(command);
+    ck_assert_ptr_null(state_child(state, "web/a")->rare->incident);
+    complete("web/a");
+    g_autoptr(child_scope) key = state_child_or_sleeper(state, "web/a");
+    ck_assert_ptr_nonnull(strstr(key->rare->incident, "the handler of an alarm"));
+    ck_assert(!key->stored->alarm_is_begun);
+}
+END_TEST
+
 /* ------------------------------------------------------------------ limits */
 
 static void fill(const char *from, const char *to, int count)
@@ -569,6 +602,19 @@ START_TEST(a_message_from_a_backup_keeps_its_id_when_it_passes_to_the_next_key)
 }
 END_TEST
 
+START_TEST(a_process_of_an_earlier_agent_cannot_go_on_with_the_messages_of_a_backup)
+{
+    bool is_restored = _i != 0, has_message = _i != 1;
+    wake("web/a");
+    if (has_message) DO(commit("log", send_to("web/a", "1")));
+    if (is_restored) DO(era_command_new(state, state_steady_ms(state) + 3600000, NULL));
+    Brood__Command *command = report_state(state, "web/a", "0");
+    MESSAGE_SET(request_of(command), is_adopted, true);
+    if (is_restored && has_message) EXPECT_REFUSAL(command, STALE_INBOX);
+    else EXPECT_REFUSAL(command, NONE);
+}
+END_TEST
+
 START_TEST(an_agent_cannot_replace_an_inbox_without_a_recovery)
 {
     wake("web/a");
@@ -697,6 +743,12 @@ Suite *suite_inboxes(void)
     tcase_add_test(tests, a_deleted_key_is_created_again_for_a_message_that_exists_nowhere_else);
     tcase_add_test(tests, a_child_with_too_many_returned_messages_can_send_while_it_handles_them);
     tcase_add_loop_test(tests, a_returned_message_does_not_undo_the_removal_of_its_sender, 0, 2);
+    tcase_add_loop_test(
+        tests, a_message_that_outlives_its_sender_and_its_key_gets_a_new_key_beyond_the_limits, 0,
+        2);
+    tcase_add_test(tests, an_alarm_whose_node_has_not_finished_it_is_an_incident);
+    tcase_add_loop_test(
+        tests, a_process_of_an_earlier_agent_cannot_go_on_with_the_messages_of_a_backup, 0, 3);
     tcase_add_test(tests, a_busy_inbox_holds_back_the_senders_that_have_made_it_so);
     tcase_add_test(tests, a_full_inbox_refuses_a_commit_until_it_has_room);
     tcase_add_loop_test(tests, a_full_inbox_takes_more_from_a_sender_for_which_its_owner_waits, 0,

@@ -217,7 +217,7 @@ def test_a_call_keeps_its_single_effect_after_its_timeout(workers):
     assert read["result"]["total"] == 10
 
 
-def test_a_handler_runs_again_only_if_it_has_committed_nothing(workers):
+def test_a_handler_runs_again_only_if_it_has_committed_nothing(workers, language):
     """Each process dies while its handler awaits a call."""
     slow = workers.freeze("slow")
     charge = {"add": -10, "call": to("slow", add=10)}
@@ -241,6 +241,10 @@ def test_a_handler_runs_again_only_if_it_has_committed_nothing(workers):
     assert not workers.cluster.child("w/alarm").get("alarm_at")
     assert workers.call("slow")["total"] == 30
     assert workers.stored("sender").get("notes", []) == []
+    events = workers.cluster.events()
+    interrupted = [event["name"] for event in events if event["type"] == "handler_interrupted"]
+    alarm = ["w/alarm"] if language != "c" else []  # whose callback does not wait for the result
+    assert sorted(interrupted) == [*alarm, "w/called", "w/sent"]
 
 
 def test_a_repeat_waits_for_a_slow_handler(workers):

@@ -141,6 +141,23 @@ def test_a_key_that_deletes_itself_leaves_its_messages_to_a_new_one(cluster, gat
     assert not noted(cluster, "alice", "returned")
 
 
+@pytest.mark.cluster(servers=1, agents=1, lease_ms=20_000)
+def test_a_worker_that_outlives_its_agent_and_the_servers_does_not_repeat_a_message(cluster, gates):
+    block(cluster, gates, "slow", sender="alice")
+    tell(cluster, "alice", "slow", {"number": 1})
+    backup = f"{cluster.directory}/backup"
+    cluster.run("cluster", "snapshot", "save", backup).check_returncode()
+    release(gates)
+    wait_until("those in the backup are handled", lambda: noted(cluster, "slow") == [0, 1])
+    pids = {key: call(cluster, key, {}) for key in ("alice", "slow")}
+
+    cluster.restore(backup, meanwhile=lambda: cluster.kill("agent-n1"))
+    tell(cluster, "alice", "slow", {"number": 2})
+    wait_until("all have arrived", lambda: 2 in (noted(cluster, "slow") or []))
+    assert noted(cluster, "slow") == [0, 1, 2]
+    assert call(cluster, "alice", {}) == pids["alice"] and call(cluster, "slow", {}) != pids["slow"]
+
+
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_after_a_restore_a_surviving_worker_neither_repeats_nor_loses_a_message(cluster, gates):
     block(cluster, gates, "slow", sender="alice")

@@ -228,6 +228,61 @@ def test_a_handler_can_make_a_call_while_it_awaits_another(command):
     [
         python(
             """
+import asyncio, brood
+async def ask(worker, number, how):
+    try:
+        await worker.call("other", number)
+    except brood.CallError:
+        if how != "each":
+            raise
+        worker.state.append("caught")
+async def handle(worker, how):
+    try:
+        asks = (ask(worker, number, how) for number in range(3))
+        errors = await asyncio.gather(*asks, return_exceptions=how == "settled")
+        worker.state += ["caught" for error in errors if error]
+    except brood.CallError:
+        worker.state.append("caught")
+brood.run(handle, state=[], on_undelivered=lambda worker, *_: worker.state.append("returned"))
+""",
+            id="python",
+        ),
+        node(
+            """
+async function onCall(worker, how) {
+  const note = () => worker.state.push('caught');
+  const asks = [0, 1, 2].map(async (number) => await worker.call('other', number));
+  if (how === 'each') await Promise.all(asks.map((ask) => ask.catch(note)));
+  else if (how === 'settled') (await Promise.allSettled(asks)).forEach(note);
+  else await Promise.all(asks).catch(note);
+}
+require('brood').run({ state: [], onCall, onUndelivered: (worker) => worker.state.push('returned') });
+""",
+            id="node",
+        ),
+    ],
+)
+@pytest.mark.parametrize("how, caught", [("each", 3), ("settled", 3), ("first", 1)])
+def test_each_of_several_refusals_is_either_caught_or_returned(command, how, caught):
+    with started(command) as worker:
+        worker.write("message", 7, body=how)
+        for number, send in zip((9, 11, 13), worker.read()[1:], strict=True):
+            notice = {"to": "other", "body": send["body"], "error": REFUSAL}
+            worker.write("undelivered", number, body=notice, send_id=send["id"])
+        objects = []
+        while sum(each["type"] == "reply" for each in objects) < 4:
+            objects += worker.read()
+        assert not any("error" in each for each in objects)
+        states = [each["state"] for each in objects if "state" in each]
+        assert states[-1] == ["caught"] * caught + ["returned"] * (3 - caught)
+        assert worker.stop() == (0, "")
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        python(
+            """
 import brood
 async def renew(worker):
     await worker.read("other", worker.alarm)

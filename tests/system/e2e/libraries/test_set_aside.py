@@ -182,6 +182,48 @@ def test_a_returned_message_that_nobody_handles_is_kept_until_it_is_retried_or_d
     assert inbox(cluster, "room") == inbox(cluster, "ledger") == []
 
 
+# Each asks the room "slow", which refuses once a file exists. Neither takes messages back.
+RELAYS = {
+    "python": """
+import os, time, brood
+async def handle(worker, request):
+    if worker.key != "slow":
+        return await worker.call("room", 1, key="slow")
+    while not os.path.exists(os.environ["REPAIRED"]):
+        time.sleep(0.02)
+    raise brood.Error("not today")
+brood.run(handle)
+""",
+    "node": """
+const brood = require('brood');
+brood.run({ async onCall(worker) {
+  if (worker.key !== 'slow') return worker.call('room', 1, { key: 'slow' });
+  while (!require('fs').existsSync(process.env.REPAIRED)) await new Promise((go) => setTimeout(go, 20));
+  throw new brood.BroodError('not today');
+} });
+""",
+}
+
+
+@pytest.mark.parametrize(
+    "language", ["python", pytest.param("node", marks=pytest.mark.needs("node"))]
+)
+def test_an_uncaught_refusal_is_set_aside_unless_a_caller_learns_of_it(cluster, language):
+    gate = f"{cluster.directory}/gate"
+    runner = ["node", "-e"] if language == "node" else ["/usr/bin/python3", "-c"]
+    deploy(cluster, repaired=gate, command=[*runner, RELAYS[language]])
+    workers = "/v1/services/room/workers"
+    cluster.api("POST", f"{workers}/hasty/messages", {}, status=202)
+    wait_until("the first has called", lambda: len(inbox(cluster, "room")) == 1)
+    cluster.api("POST", f"{workers}/hasty/call?timeout_ms=1000", {}, status=504)
+    open(gate, "w", encoding="ascii").close()
+    assert [item["kind"] for item in wait_set_aside(cluster, "room", 2)] == ["undelivered"] * 2
+
+    refusal = cluster.api("POST", f"{workers}/patient/call?timeout_ms=60000", {}, status=422)
+    assert "not today" in json.dumps(refusal)
+    assert inbox(cluster, "room/patient") == []
+
+
 def test_the_status_names_a_stopped_recipient_and_the_sender_that_it_holds_back(cluster):
     deploy(cluster)
     deploy(cluster, "ledger", count=None)

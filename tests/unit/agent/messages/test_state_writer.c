@@ -406,6 +406,34 @@ START_TEST(the_first_commit_of_a_handler_consumes_its_message_or_alarm)
 }
 END_TEST
 
+enum { ALARM_FINISHES, ALARM_FAILS, ALARM_LOSES_PROCESS, ALARM_LOSES_AGENT, ALARM_ENDS };
+
+START_TEST(an_alarm_that_ends_after_a_commit_is_reported_unless_it_has_finished)
+{
+    take(LINE_WRITE, "'state':0,'alarm_at':5");
+    commit();
+    state_writer_begin_alarm(writer, ++last_id);
+    take(LINE_WRITE, "'state':1,'alarm_at':6");
+    commit();
+    ck_assert(stored->alarm_is_begun && !state_writer_has_request(writer, 0));
+    if (_i == ALARM_FINISHES) take(LINE_REPLY, "'body':null");
+    if (_i == ALARM_FAILS) take(LINE_REPLY, "'error':{'code':'exception'}");
+    if (_i == ALARM_LOSES_PROCESS) state_writer_abandon_call(writer, last_id, true, CONTEXT);
+    if (_i == ALARM_LOSES_AGENT) {
+        state_writer_free(writer);
+        writer = state_writer_new(true);
+        state_writer_begin_process(writer, MARK_CLEAN);
+        commit();
+    }
+    finish_request(state_writer_begin_request(writer), false, false);
+    Brood__StateRequest *request = state_writer_begin_request(writer);
+    ck_assert_int_eq(request->alarm_is_interrupted, _i != ALARM_FINISHES);
+    finish_request(request, true, true);
+    ck_assert(!stored->alarm_is_begun && !state_writer_has_request(writer, 0));
+    ck_assert_uint_eq(state_writer_next_alarm_ms(writer), 6);
+}
+END_TEST
+
 START_TEST(a_message_that_ends_its_process_is_tried_alone_and_then_set_aside)
 {
     arrive("a", "1", NULL);
@@ -743,6 +771,8 @@ Suite *suite_state_writer(void)
     tcase_add_loop_test(tests, each_message_counts_once_whatever_requests_and_responses_are_lost, 0,
                         5);
     tcase_add_loop_test(tests, the_first_commit_of_a_handler_consumes_its_message_or_alarm, 0, 4);
+    tcase_add_loop_test(tests, an_alarm_that_ends_after_a_commit_is_reported_unless_it_has_finished,
+                        0, ALARM_ENDS);
     tcase_add_test(tests, a_message_that_ends_its_process_is_tried_alone_and_then_set_aside);
     tcase_add_test(tests, a_full_inbox_delays_the_commit_and_new_work_but_restarts_nothing);
     tcase_add_loop_test(tests, a_process_is_restarted_if_the_message_that_it_is_handling_is_dropped,
