@@ -5,7 +5,6 @@ import os
 import time
 
 from tests.bench.bench import group, median, note, report
-from tests.bench.key_figures import metric
 from tests.bench.secured_figures import SecuredBrood, follower_of
 from tests.lib.burst import ECHO, call_new_keys, connected_clients
 from tests.lib.harness import wait_until
@@ -71,7 +70,9 @@ def call(cluster, server, key, body):
 
 
 def commit_index(cluster):
-    return max(metric(cluster, "brood_raft_commit_index"))
+    """That of a write, because the metric can lag by more than a short series takes."""
+    response = cluster.request("PUT", "/v1/services/relay/workers/marker/state", {})
+    return int(response.headers["X-Brood-Index"])
 
 
 def measure_series(cluster, server):
