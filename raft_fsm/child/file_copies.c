@@ -24,8 +24,8 @@ char *copy_bound_text(const char *text)
 void copy_record_set_aside(struct state *state, struct child_record *next, const char *node)
 {
     g_autofree char *what = g_strdup_printf(
-        "'%s' has set aside changes to its files that were never saved, and it continues without "
-        "them",
+        "'%s' has set aside a copy of its files that may have unsaved changes, and it continues "
+        "without them",
         node);
     g_autofree char *text = advice_append(what, ADVICE_LIST_DATA, node, NULL);
     child_record_incident(state, next, text);

@@ -10,9 +10,9 @@
 struct account {
     GHashTable *touched; /* the names that it has given the new release */
     GHashTable *nodes;   /* where that release was assigned after the previous entry */
-    unsigned first_turn; /* how many of them it began with */
+    unsigned first_turn; /* how many of them it began with, or had at its first replacement */
     unsigned losses;
-    bool replaces, needs_promotion, has_passed, is_halted;
+    bool replaces, has_replaced, needs_promotion, has_passed, is_halted;
 };
 
 static GHashTable *accounts; /* "index/rollout/service" → struct account */
@@ -107,7 +107,11 @@ static void check_steps(const struct state *state, const struct change *change,
     if (revision_count(change->to) == COUNT_ON_DEMAND)
         g_hash_table_foreach_remove(account->touched, has_given_way, (void *)state);
     g_hash_table_foreach_remove(account->touched, is_scaled_away, (void *)change);
-    if (g_hash_table_size(account->touched) == 0) account->first_turn = 0;
+    if (g_hash_table_size(account->touched) == 0) {
+        account->first_turn = 0;
+        account->has_replaced = false;
+    }
+    bool had_replaced = account->has_replaced;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = &change->rollout->steps[change->first_step + i];
         if (step->action == STEP_ACTION(DELETE)) continue;
@@ -119,6 +123,7 @@ static void check_steps(const struct state *state, const struct change *change,
                    state_index_is_lost(state, child->epoch);
         if (step->action != STEP_ACTION(NONE) && step->state == STEP(STARTING))
             g_hash_table_add(account->touched, g_strdup(step->name));
+        account->has_replaced |= step_uses_slot(step) && step->state == STEP(STARTING);
         /* A worker that cannot evaluate the release gives its place as a canary to another. So has
          * one whose excuse is withdrawn in the same entry. */
         bool has_failed =
@@ -130,8 +135,9 @@ static void check_steps(const struct state *state, const struct change *change,
     account->replaces |= is_new && limit > 0 && updates > 0 && head->supersedes == NULL;
     account->needs_promotion |= is_new && account->replaces && updates - adopted > limit;
     unsigned touched = g_hash_table_size(account->touched);
-    /* Members that are down before the release has reached any all become canaries. */
-    if (account->first_turn == 0) account->first_turn = touched;
+    /* Members that are down before the release has replaced any all become canaries. */
+    if (account->first_turn == 0 || account->has_replaced != had_replaced)
+        account->first_turn = touched;
     if (change->to->spec->bound) limit = MAX(limit, account->first_turn);
     if (account->replaces && !head->promoted && touched > limit)
         world_fail("%s has reached %u replicas of %s without a promotion", head->id, touched,

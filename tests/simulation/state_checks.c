@@ -81,7 +81,7 @@ static unsigned parse_version(const char *text)
 /* ---- trials */
 
 /* A child that has ended its assignment on trial must not keep the state of a release that is
- * rolled back, unless an operator has replaced that state. */
+ * rolled back, unless an operator has replaced that state, or the store has lost the checkpoint. */
 static void check_return(const struct state *state, const char *name, struct trial_start *start)
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
@@ -92,6 +92,7 @@ static void check_return(const struct state *state, const char *name, struct tri
         start->is_waiting = child->node == NULL;
         return;
     }
+    if (saved_files_find_content(child->files, start->files.content_id).lost) return;
     const struct rollout *rollout = state_rollout(state, start->rollout);
     if (was_waiting && rollout != NULL && rollout_rollback(state, rollout) != NULL &&
         saved_files_current(child->files).origin == ORIGIN(SAVE) &&

@@ -106,6 +106,7 @@ class Model:
     plain_nodes: list = empty(list)
     removed: list = empty(list)  # machines that still have their disks
     blank: list = empty(list)  # machines that have run `brood leave`
+    have_left: set = empty(set)  # the same, including those that have joined again
     # By machine, why it runs no process: "drained", "shut down" or "lost".
     vacant: dict = empty(dict)
     # By machine, a lasting fault that leaves its processes running: "low disk", "broken disk",

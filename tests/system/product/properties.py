@@ -549,6 +549,9 @@ def is_expected(seen, problem):
     # A node that was lost reports its unsaved changes some time after it has returned.
     if seen.memory.get("has_lost_nodes") and "set aside" in problem["detail"]:
         return True
+    # A machine that has left and joined again cannot tell whether its old copies were saved.
+    if any(f"'{name}' has set aside" in problem["detail"] for name in seen.after.have_left):
+        return True
     # A service whose removal is undone returns with its recent incidents.
     if code in OF_THE_PAST and subject in seen.after.services.keys() - seen.before.services.keys():
         return True

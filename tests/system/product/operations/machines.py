@@ -448,6 +448,7 @@ def abandon_files(dice):
 def leave(model, name, *flags):
     model.removed.remove(name)
     model.blank.append(name)
+    model.have_left.add(name)
     return call("leave", name, *flags)
 
 
