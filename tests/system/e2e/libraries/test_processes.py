@@ -256,7 +256,8 @@ async function onCall(worker, how) {
   else if (how === 'settled') (await Promise.allSettled(asks)).forEach(note);
   else await Promise.all(asks).catch(note);
 }
-require('brood').run({ state: [], onCall, onUndelivered: (worker) => worker.state.push('returned') });
+const onUndelivered = (worker) => worker.state.push('returned');
+require('brood').run({ state: [], onCall, onUndelivered });
 """,
             id="node",
         ),

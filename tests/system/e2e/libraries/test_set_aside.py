@@ -198,7 +198,8 @@ brood.run(handle)
 const brood = require('brood');
 brood.run({ async onCall(worker) {
   if (worker.key !== 'slow') return worker.call('room', 1, { key: 'slow' });
-  while (!require('fs').existsSync(process.env.REPAIRED)) await new Promise((go) => setTimeout(go, 20));
+  while (!require('fs').existsSync(process.env.REPAIRED))
+    await new Promise((go) => setTimeout(go, 20));
   throw new brood.BroodError('not today');
 } });
 """,
