@@ -1,6 +1,7 @@
 #include "tests/simulation/canary_checks.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/rollout_checks.h"
