@@ -7,7 +7,7 @@ LIBRARY_CFLAGS = $(RAFT_CFLAGS) $(GLIB_CFLAGS) $(PROTOBUF_C_CFLAGS) $(CJSON_CFLA
 AM_CPPFLAGS = -MMD -MP -I$(top_srcdir) -I$(top_builddir) $(LIBRARY_CFLAGS) -D_GNU_SOURCE -DG_LOG_DOMAIN=\"brood\" \
 	-DGLIB_VERSION_MIN_REQUIRED=GLIB_VERSION_2_70 -DGLIB_VERSION_MAX_ALLOWED=GLIB_VERSION_2_70 \
 	-DBROOD_LIBEXECDIR='"$(pkglibexecdir)"' -DBROOD_CONFDIR='"$(broodconfdir)"'
-AM_CFLAGS = -std=gnu11 $(WARNING_FLAGS) $(SANITIZER_FLAGS) $(PRECOMPILED)
+AM_CFLAGS = -std=gnu23 $(WARNING_FLAGS) $(SANITIZER_FLAGS) $(PRECOMPILED)
 AM_LDFLAGS = $(COMPACT_LDFLAGS) $(SANITIZER_FLAGS)
 # $(call libraft_from,WAY-BACK): --with-libraft's value for a nested build. It is empty if pkg-config has found libraft.
 libraft_from = $(if $(filter-out /%,$(LIBRAFT_DIR)),$(1)/)$(LIBRAFT_DIR)

@@ -58,6 +58,10 @@ AS_IF([test -n "$missing"], [AC_MSG_ERROR([$missing])])
 
 # Functions and lines are enough for a backtrace, and take a sixth less of the compiler's time than all that -g says.
 : ${CFLAGS="-O2 -g1"}
+AC_MSG_CHECKING([for GCC 16 or Clang 22])
+AS_IF([CC=`CC=${CC:-${host_alias:+$host_alias-gcc}} "$srcdir/build-aux/needs" compiler`], [AC_MSG_RESULT([$CC])],
+    [AC_MSG_RESULT([no]); AC_MSG_ERROR([brood is written in C23, and needs GCC 16 or Clang 22, or a later release; set CC to one of them.
+On Debian 12 and 13, run 'apt-get install clang-22'.])])
 AC_PROG_CC
 AC_USE_SYSTEM_EXTENSIONS
 # Files of more than 2 GiB on 32-bit systems. AC_SYS_LARGEFILE would put this into config.h, which few files include.

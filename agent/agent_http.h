@@ -29,7 +29,6 @@
 #include "agent/usage/usage.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <uv.h>
 
 struct agent_http_hooks {

@@ -17,7 +17,7 @@
 
 /* Becomes the new warden, which starts a new agent. Resources are released by exec, because
  * agent_close would wait for pool threads, which may be blocked. */
-static _Noreturn void become_warden(struct agent *agent)
+[[noreturn]] static void become_warden(struct agent *agent)
 {
     const struct agent_options *options = agent->options;
     child_checks_close(agent->checks); /* kills their commands */

@@ -163,12 +163,3 @@ agent_libagent_a_SOURCES += agent/helpers/warden/kernel/node_memory.c
 # So that a program need list only libagent.a among its dependencies.
 EXTRA_agent_libagent_a_DEPENDENCIES = lib/pack/libpack.a
 AGENT_LIBS = agent/libagent.a lib/pack/libpack.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(SECCOMP_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS)
-
-# The libraries for workers, as the elements of C arrays.
-embedded_libraries = agent/launch/python_library.inc agent/launch/javascript_library.inc
-BUILT_SOURCES += $(embedded_libraries)
-CLEANFILES += $(embedded_libraries)
-agent/launch/python_library.inc: lib/python/brood/__init__.py
-agent/launch/javascript_library.inc: lib/javascript/brood/index.js
-$(embedded_libraries):
-	$(AM_V_GEN)$(MKDIR_P) $(@D) && od -An -v -tu1 $^ >$@.bytes && sed 's/[0-9][0-9]*/&,/g' $@.bytes >$@.new && rm $@.bytes && mv $@.new $@

@@ -3,15 +3,16 @@
 
 # To build and to run the examples. Check is among them so that the tests need no second run of configure.
 packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\n' ' ')"
+# Debian 12 and 13 have no GCC 16. This is installed in its place, unless the machine has a recent compiler from elsewhere.
+packages_clang="clang-22"
 # For ./runtests, then for the other scenarios, and for the checks of the source and the archives.
 packages_test="curl jq binutils e2fsprogs openssl xz-utils zstd iproute2 nftables tzdata python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket"
 packages_scenarios="bind9-dnsutils btrfs-progs git man-db python3-gdbm python3-lmdb redis-server tcpdump wrk xfsprogs"
-packages_lint="clang flake8 patchelf shellcheck"
+packages_lint="$packages_clang flake8 patchelf shellcheck"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
 packages_format_python="black"
 packages_web="chromium chromium-driver"
-packages_openapi="nodejs npm"
 # For the tests of examples/recipes and of the tutorials.
 packages_recipes="flit mypy python3-pip busybox-static caddy podman procps runc etcd-server fossil gunicorn haproxy postgresql python3-psycopg2 puma redis-server ruby-sidekiq uvicorn"
 # For `make analyze`, and for tests/coverage.
@@ -80,6 +81,11 @@ packages_install() {
     rm -f "$packages_log"
     echo "Cannot install the packages; see the output above" >&2
     return 1
+}
+
+# compiler_install: call it after the other packages of the build are installed. configure checks a compiler that CC names.
+compiler_install() {
+    [ -n "${CC:-}" ] || build-aux/needs compiler >/dev/null || packages_install $packages_clang
 }
 
 # built_with DIRECTORY ARGUMENTS: a line for each thing outside the tree that a build depends on.

@@ -12,7 +12,6 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

@@ -7,7 +7,6 @@
 #define BROOD_CLI_CONTEXT_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Only `name` and `servers` are required. */

@@ -3,7 +3,6 @@
 #define BROOD_CLI_DEV_UNIT_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 struct dev_settings {

@@ -3,7 +3,6 @@
 #define BROOD_CLI_EXIT_CODE_H
 
 #include "lib/model/outcome.h"
-#include <stdbool.h>
 
 enum exit_code {
     EXIT_DONE = 0,

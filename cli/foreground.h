@@ -4,7 +4,6 @@
 #define BROOD_CLI_FOREGROUND_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

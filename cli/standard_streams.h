@@ -4,7 +4,6 @@
 #ifndef BROOD_CLI_STANDARD_STREAMS_H
 #define BROOD_CLI_STANDARD_STREAMS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/ioctl.h>
 

@@ -40,7 +40,7 @@ static void read_members(const struct raft_node *node, struct members *members)
     const struct state *state = raft_node_state(node);
     struct raft_node_peer peer;
     size_t servers = 0, peers = 0;
-    G_STATIC_ASSERT(LIMIT_SERVERS <= PEERS_MAX);
+    static_assert(LIMIT_SERVERS <= PEERS_MAX);
     for (; servers < PEERS_MAX && servers < state_server_count(state); servers++) {
         const Brood__ServerRecord *server = state_server(state, servers);
         members->servers[servers] = (struct membership_server){.id = server->id,

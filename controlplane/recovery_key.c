@@ -7,7 +7,7 @@
 
 #define PREFIX "brood_recovery_" /* lets scanners find a leaked key */
 
-G_STATIC_ASSERT(crypto_box_SEEDBYTES == RANDOM_SECRET_BYTES);
+static_assert(crypto_box_SEEDBYTES == RANDOM_SECRET_BYTES);
 
 struct pair {
     uint8_t public_key[crypto_box_PUBLICKEYBYTES];

@@ -320,6 +320,6 @@ static const struct route rows[] = {
     ROUTE_AT(HERE, GET, "/", PUBLIC, NONE, dashboard_file),
     ROUTE_AT(HERE, GET, ROUTE_ASSET, PUBLIC, NONE, dashboard_file),
 };
-G_STATIC_ASSERT(G_N_ELEMENTS(rows) < ROUTES_MAX);
+static_assert(G_N_ELEMENTS(rows) < ROUTES_MAX);
 
 const struct route_list routes = {rows, G_N_ELEMENTS(rows)};

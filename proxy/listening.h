@@ -4,7 +4,6 @@
 #define BROOD_PROXY_LISTENING_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <uv.h>
 
 struct listening_options {

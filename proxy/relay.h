@@ -4,7 +4,6 @@
 #define BROOD_PROXY_RELAY_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Runs in a process that an agent has started as lib/httpd/relay_protocol.h describes. Gives up its
  * privileges. Returns when the agent has exited and all connections have ended. */

@@ -7,7 +7,6 @@
 #define BROOD_PROXY_TCP_SOCKET_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <uv.h>
 
 /* Takes the place of the kernel for a connection inside of a tunnel. */

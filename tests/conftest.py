@@ -108,6 +108,8 @@ def pytest_runtest_setup(item):
         for program in mark.args:
             if shutil.which(program) is None:
                 pytest.skip(f"{program} is not installed")
+            if program in ("node", "npm") and not harness.has_recent_node():
+                pytest.skip(f"needs Node.js {harness.NODE_RELEASE}")
 
 
 def pytest_terminal_summary(terminalreporter):

@@ -8,7 +8,7 @@ LOG_COMPILER = timeout --foreground --verbose --signal=KILL 30m
 test_helpers = tests/lib/delays.so
 tests_lib_delays_so_SOURCES = tests/lib/delays.c
 # Never with sanitizers: it is loaded before them.
-tests_lib_delays_so_CFLAGS = -std=gnu11 -fPIC $(WARNING_FLAGS)
+tests_lib_delays_so_CFLAGS = -std=gnu23 -fPIC $(WARNING_FLAGS)
 tests_lib_delays_so_LDFLAGS = -shared
 EXTRA_PROGRAMS += $(test_helpers)
 check_DATA = $(test_helpers)

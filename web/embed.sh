@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints a C file that holds the given files as the table of web_files.h. Needs nothing but a POSIX shell, awk, od and cksum.
+# Prints a C file that holds the given files as the table of web_files.h. Needs nothing but a POSIX shell, awk and cksum.
 # usage: embed.sh FILE...
 set -eu
 LC_ALL=C
@@ -29,10 +29,9 @@ for file in "$@"; do
     checksum=$(cksum <"$file" | awk '{ printf "%08x-%x", $1, $2 }')
     path=/$name
     if [ "$name" = index.html ]; then path=/; fi
-    printf 'static const unsigned char file_%d[] = { /* %s */\n' "$number" "$name"
-    # A number a byte; od -v prints repeated lines too.
-    od -A n -v -t u1 <"$file" | awk '{ for (i = 1; i <= NF; i++) printf "%s,", $i; print "" }'
-    echo '};'
+    # The compiler looks beside the table, which is in web/.
+    case $file in /*) source=$file ;; *) source=../$file ;; esac
+    printf 'static const unsigned char file_%d[] = {\n#embed "%s"\n};\n' "$number" "$source"
     table="$table    { \"$path\", \"$type\", file_$number, sizeof file_$number, \"\\\\\"$checksum\\\\\"\" },
 "
     number=$((number + 1))

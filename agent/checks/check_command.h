@@ -5,7 +5,6 @@
 
 #include "agent/checks/probe.h"
 #include "agent/processes/warden_link.h"
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

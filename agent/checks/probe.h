@@ -5,7 +5,6 @@
 #include "agent/processes/port_owner.h"
 #include "agent/processes/process_owner.h"
 #include "lib/model/schema/spec.pb-c.h"
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -10,7 +10,6 @@
 #define BROOD_AGENT_EXPOSURE_LISTENER_STORE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <uv.h>
 
 struct listener_store;

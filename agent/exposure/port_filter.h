@@ -6,7 +6,6 @@
 #define BROOD_AGENT_EXPOSURE_PORT_FILTER_H
 
 #include "lib/model/schema/agent.pb-c.h"
-#include <stdbool.h>
 
 struct port_filter;
 struct port_filter *port_filter_new(void);

@@ -3,7 +3,6 @@
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
 #include <glib.h>
-#include <stdbool.h>
 
 #define SHOWN_MS 300000
 #define REVIEW_MS 1000 /* each change is a write on all servers, and a tenant can cause many */

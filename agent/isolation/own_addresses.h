@@ -4,7 +4,6 @@
 
 #include <glib.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 
 /* Returns the addresses of all interfaces as texts, except loopback and link-local ones, for
  * g_ptr_array_unref. Returns NULL with errno if they cannot be listed. */

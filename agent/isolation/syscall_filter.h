@@ -4,7 +4,6 @@
 #define BROOD_AGENT_ISOLATION_SYSCALL_FILTER_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Returns the filter of isolated children as an array of struct sock_filter, or NULL if it cannot
  * be compiled. It is compiled once, so that a start only has to load it, and is never freed. */

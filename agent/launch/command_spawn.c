@@ -49,7 +49,7 @@ static void print_error(const char *text)
     (void)ignored; /* there is nowhere to report it */
 }
 
-static _Noreturn void exit_with_error(const char *what)
+[[noreturn]] static void exit_with_error(const char *what)
 {
     const char *why = strerrordesc_np(errno);
     print_error(what);
@@ -83,7 +83,7 @@ static void enter_cgroup(const char *cgroup)
     close(directory);
 }
 
-static _Noreturn void become_command(const struct launch_request *request, pid_t parent)
+[[noreturn]] static void become_command(const struct launch_request *request, pid_t parent)
 {
     static const char *const steps[] = {[WARDEN_STEP_USER] = "cannot switch to the child's user",
                                         [WARDEN_STEP_DIRECTORY] =

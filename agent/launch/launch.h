@@ -9,7 +9,6 @@
 #include "agent/users/account.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 
 struct launch;
 /* `data_dir` is the agent's; each child gets `<data_dir>/data/<name>`. `ports` is the range of

@@ -5,13 +5,12 @@
 #include <glib.h>
 #include <sys/stat.h>
 
-/* agent/local.mk generates these from lib/python/ and lib/javascript/. */
 static const unsigned char python[] = {
-#include "agent/launch/python_library.inc"
-    0};
+#embed "../../lib/python/brood/__init__.py"
+    , 0};
 static const unsigned char javascript[] = {
-#include "agent/launch/javascript_library.inc"
-    0};
+#embed "../../lib/javascript/brood/index.js"
+    , 0};
 
 static const char *const directories[] = {"", "python", "python/brood", "javascript",
                                           "javascript/brood"};

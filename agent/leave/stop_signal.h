@@ -3,7 +3,6 @@
 #ifndef BROOD_AGENT_LEAVE_STOP_SIGNAL_H
 #define BROOD_AGENT_LEAVE_STOP_SIGNAL_H
 
-#include <stdbool.h>
 #include <uv.h>
 
 /* Called in the loop. A signal from the warden requests a leave; any other terminates only this

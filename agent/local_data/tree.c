@@ -13,7 +13,7 @@
 #define SYNC_FLAGS (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
 
 /* nftw has no argument for user data. */
-static _Thread_local struct {
+static thread_local struct {
     const char *root;
     GError **error;
     uint64_t bytes, until_ms;

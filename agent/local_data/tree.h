@@ -3,7 +3,6 @@
 #define BROOD_AGENT_LOCAL_DATA_TREE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Makes the output of brood-unpack safe to use: every file is given to the agent's user, with mode

@@ -6,7 +6,6 @@
 #define BROOD_AGENT_LOGS_LOG_FILE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <sys/types.h>

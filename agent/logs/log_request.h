@@ -5,7 +5,6 @@
 #include "agent/logs/log_reader.h"
 #include "agent/logs/logs.h"
 #include <microhttpd.h>
-#include <stdbool.h>
 #include <uv.h>
 
 struct log_request;

@@ -5,7 +5,6 @@
 #define BROOD_AGENT_LOGS_LOG_WRITER_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

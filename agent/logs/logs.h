@@ -5,7 +5,6 @@
 
 #include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

@@ -74,7 +74,7 @@ static uint32_t read_silence_ms(struct nlmsghdr *header)
 /* False after the last part of the response. */
 static bool read_response(int diag, GArray *sockets)
 {
-    _Alignas(struct nlmsghdr) char bytes[RESPONSE_BYTES];
+    alignas(struct nlmsghdr) char bytes[RESPONSE_BYTES];
     ssize_t got = recv(diag, bytes, sizeof bytes, 0);
     size_t left = got > 0 ? (size_t)got : 0;
     for (struct nlmsghdr *header = (struct nlmsghdr *)bytes; NLMSG_OK(header, left);

@@ -2,8 +2,6 @@
 #ifndef BROOD_AGENT_PROCESSES_PORT_OWNER_H
 #define BROOD_AGENT_PROCESSES_PORT_OWNER_H
 
-#include <stdbool.h>
-
 /* Whether the port is unused at every address. */
 bool port_is_free(unsigned number);
 /* Could a server with SO_REUSEADDR bind it at every address? */

@@ -4,7 +4,6 @@
 #define BROOD_AGENT_PROCESSES_PROCESS_OWNER_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -15,7 +15,7 @@
  * The kernel doubles this, and reports the socket writable while at most a quarter of that is
  * unread. The largest message must fit. */
 #define SOCKET_BYTES (64 * 1024)
-G_STATIC_ASSERT(2 * SOCKET_BYTES > WARDEN_MESSAGE_SIZE_MAX + 1024);
+static_assert(2 * SOCKET_BYTES > WARDEN_MESSAGE_SIZE_MAX + 1024);
 
 struct warden_link {
     uv_poll_t poll;
@@ -27,7 +27,7 @@ struct warden_link {
     size_t sent; /* bytes at the front that were already sent */
     int watched; /* current events; watching them again would cost two system calls */
     bool lost, closing;
-    uint8_t buffer[4096] __attribute__((aligned(8))); /* no message of the warden is larger */
+    alignas(8) uint8_t buffer[4096]; /* no message of the warden is larger */
 };
 
 static void on_poll(uv_poll_t *poll, int status, int events);

@@ -4,7 +4,6 @@
 
 #include "agent/helpers/warden/protocol.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <uv.h>
 
 /* Messages are borrowed for the call. Descriptors (`output`: stdout, stderr) are close-on-exec and

@@ -18,7 +18,7 @@
 #define BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
 #define MACHINE_ID_FILE "/etc/machine-id"
 #define ID_SIZE 32
-G_STATIC_ASSERT(ID_SIZE == 2 * RANDOM_ID_BYTES);
+static_assert(ID_SIZE == 2 * RANDOM_ID_BYTES);
 
 /* The machine id must not be exposed directly: see machine-id(5). */
 static char *machine_digest(void)

@@ -8,7 +8,6 @@
 #define BROOD_AGENT_RECORDS_AGENT_IDENTITY_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct identity {

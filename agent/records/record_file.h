@@ -5,7 +5,6 @@
 #define BROOD_AGENT_RECORDS_RECORD_FILE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

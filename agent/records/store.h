@@ -14,7 +14,6 @@
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #include "agent/records/store.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 
 struct copy_records;
 /* Takes ownership of `record`. */

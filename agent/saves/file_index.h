@@ -10,7 +10,6 @@
 #define BROOD_AGENT_SAVES_FILE_INDEX_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct file_index;

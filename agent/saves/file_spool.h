@@ -4,7 +4,6 @@
 #define BROOD_AGENT_SAVES_FILE_SPOOL_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SPOOL_MEMORY_BYTES (4 << 20)

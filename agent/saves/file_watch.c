@@ -38,7 +38,7 @@ struct file_watcher {
     GHashTable *watched;  /* descriptor → struct watched */
     GHashTable *released; /* the descriptors that the thread has yet to remove */
     unsigned overflows;
-    _Alignas(struct inotify_event) char events[64 * 1024];
+    alignas(struct inotify_event) char events[64 * 1024];
 };
 
 struct file_watch {

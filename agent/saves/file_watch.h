@@ -8,7 +8,6 @@
 #define BROOD_AGENT_SAVES_FILE_WATCH_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The flags of a path. The directory itself has the path "". */

@@ -4,7 +4,6 @@
 #define BROOD_AGENT_SAVES_SAVE_SLOTS_H
 
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Of the changes, not of the directory. Small saves are sent together. */

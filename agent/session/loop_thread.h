@@ -3,7 +3,6 @@
 #define BROOD_AGENT_SESSION_LOOP_THREAD_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <uv.h>
 
 struct loop_thread;

@@ -15,7 +15,6 @@
 #include "agent/session/request_slot.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

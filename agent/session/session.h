@@ -9,7 +9,6 @@
 #include "lib/model/schema/agent.pb-c.h"
 #include "lib/tls/watch.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

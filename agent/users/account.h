@@ -8,7 +8,6 @@
 #include "lib/base/threads/job_pool.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct account {

@@ -7,7 +7,6 @@
 #define BROOD_AGENT_USERS_UID_CLAIMS_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct uid_range {

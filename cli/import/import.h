@@ -5,7 +5,6 @@
 
 #include <cjson/cJSON.h>
 #include <glib.h>
-#include <stdbool.h>
 
 /* These files are written by hand; a long unit file is about 6 KiB. */
 #define IMPORT_FILE_BYTES (256u * 1024)

@@ -4,7 +4,6 @@
 
 #include <cjson/cJSON.h>
 #include <glib.h>
-#include <stdbool.h>
 
 /* Each file has its own range of line numbers, so json_line also identifies a value's file. */
 struct manifest_file {

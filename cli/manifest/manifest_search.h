@@ -6,7 +6,6 @@
 #define BROOD_CLI_MANIFEST_MANIFEST_SEARCH_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* The arguments of -f, --var and --var-file. Each list ends with NULL, and the last two may be
  * NULL. */

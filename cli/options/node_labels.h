@@ -3,7 +3,6 @@
 #define BROOD_CLI_OPTIONS_NODE_LABELS_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* `labels` is a NULL-terminated array of KEY=VALUE, or NULL. `node` is the node's name.
  * errors  ERROR_INVALID, with a message that names the option */

@@ -11,7 +11,6 @@
 #define BROOD_CLI_OPTIONS_OPTIONS_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct cli_option;

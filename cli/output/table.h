@@ -2,8 +2,6 @@
 #ifndef BROOD_CLI_OUTPUT_TABLE_H
 #define BROOD_CLI_OUTPUT_TABLE_H
 
-#include <stdbool.h>
-
 struct table;
 /* `headings` ends with NULL, and is copied. */
 struct table *table_new(const char *const *headings);

@@ -4,7 +4,6 @@
 #define BROOD_CLI_SETUP_LOCAL_ADDRESS_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Returns the source address of the route to `peer` (host:port; NULL: of the default route, IPv4
  * first), or else the only IPv4 address other than loopback. A temporary or deprecated address is

@@ -5,7 +5,6 @@
 #define BROOD_CLI_WAIT_LOG_TAIL_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 #define LOG_POSITION_SIZE 128     /* "EPOCH.MS", or "NAME:EPOCH.MS" in merged output */
 #define LOG_TAIL_ALL 1000000      /* the maximum that a server accepts */

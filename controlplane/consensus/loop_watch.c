@@ -1,6 +1,5 @@
 #include "controlplane/consensus/loop_watch.h"
 
-#include <stdbool.h>
 #include <string.h>
 #include <time.h>
 

@@ -10,7 +10,6 @@
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_DIRECTORY_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Fails if the caller is root and the directory belongs to another user, such as the server's. */

@@ -4,7 +4,6 @@
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_FILES_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct raft_files_member {

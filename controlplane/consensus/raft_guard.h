@@ -13,7 +13,6 @@
 #include "controlplane/peers/guard_switch.h"
 
 #include <raft.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Called from inside libraft: they may only note what happened, and must call neither libraft nor

@@ -9,7 +9,6 @@
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_INSPECT_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct raft_inspect {

@@ -8,7 +8,6 @@
 #include "controlplane/peers/peer_options.h"
 #include "raft_fsm/fsm.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -6,7 +6,6 @@
 #include "controlplane/consensus/raft_directory.h"
 #include "lib/model/schema/storage.pb-c.h"
 #include <raft/uv.h>
-#include <stdbool.h>
 
 /* A transport that neither listens nor connects. Keep it until libraft's close callback. */
 struct raft_uv_transport raft_alone_transport(void);

@@ -13,7 +13,6 @@
 #ifndef BROOD_CONTROLPLANE_CONSENSUS_RAFT_SEGMENT_H
 #define BROOD_CONTROLPLANE_CONSENSUS_RAFT_SEGMENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

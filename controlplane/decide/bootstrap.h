@@ -12,7 +12,6 @@
 #define BROOD_CONTROLPLANE_DECIDE_BOOTSTRAP_H
 
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 #define BOOTSTRAP_PREPARED "prepared"

@@ -1,5 +1,4 @@
 #include "controlplane/decide/clock_rate.h"
-#include <stdbool.h>
 
 #define TOLERANCE 0.01
 #define ROUNDING_MS 2

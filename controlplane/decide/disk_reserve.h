@@ -10,7 +10,6 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 #define BROOD_CONTROLPLANE_DECIDE_DISK_RESERVE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The default is eight segments, or a quarter of the disk if that is less. */

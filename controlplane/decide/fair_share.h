@@ -7,7 +7,6 @@
 #define BROOD_CONTROLPLANE_DECIDE_FAIR_SHARE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum share_resource {

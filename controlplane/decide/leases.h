@@ -11,7 +11,6 @@
 
 #include "controlplane/decide/witness_reports.h"
 #include "raft_fsm/store/era.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -11,7 +11,6 @@
 
 #include "controlplane/decide/server_health.h"
 #include "lib/model/fault.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

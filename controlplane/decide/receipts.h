@@ -6,7 +6,6 @@
 #ifndef BROOD_CONTROLPLANE_DECIDE_RECEIPTS_H
 #define BROOD_CONTROLPLANE_DECIDE_RECEIPTS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct lag {

@@ -5,7 +5,6 @@
 
 #include "lib/model/schema/agent.pb-c.h"
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,6 @@
 
 #include "raft_fsm/store/events.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 enum waiter_kind {

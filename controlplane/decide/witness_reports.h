@@ -11,7 +11,6 @@
 #define BROOD_CONTROLPLANE_DECIDE_WITNESS_REPORTS_H
 
 #include "lib/model/lease_parameters.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A period in which a witness has vouched for no other node. All zero: none is known. */

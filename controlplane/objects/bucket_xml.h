@@ -3,7 +3,6 @@
 #define BROOD_OBJECTS_BUCKET_XML_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Reads a ListBucketResult. Returns its keys, for g_ptr_array_unref. If more follow, it sets
  * `*token` to what requests them, for g_free. NULL with ERROR_INVALID, also if more are announced

@@ -5,7 +5,6 @@
 
 #include "controlplane/objects/object_name.h"
 #include <glib.h>
-#include <stdbool.h>
 
 #define OBJECT_BATCH_NAMES 64 /* a size that keeps the caller responsive */
 

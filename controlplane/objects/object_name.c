@@ -10,7 +10,7 @@
 #define FILES_ID_DIGITS 10 /* it is an index */
 #define ID_DIGITS 16
 #define BUNDLE_OWNER "bundle"
-G_STATIC_ASSERT(FILE_NAME_SIZE + 1 + FILES_ID_DIGITS + 1 + ID_DIGITS <= sizeof(struct object_text));
+static_assert(FILE_NAME_SIZE + 1 + FILES_ID_DIGITS + 1 + ID_DIGITS <= sizeof(struct object_text));
 
 struct object_name object_name_of(const char *child, uint64_t files_id, uint64_t id)
 {

@@ -5,7 +5,6 @@
 
 #include "lib/model/limits.h"
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The bit of an id that says that the object was stored in a bundle (object_bundle.h). */

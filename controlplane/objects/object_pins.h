@@ -8,7 +8,6 @@
 #define BROOD_OBJECTS_OBJECT_PINS_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define OBJECT_PINS_MAX 16

@@ -7,8 +7,6 @@
 #ifndef BROOD_CONTROLPLANE_GUARD_SWITCH_H
 #define BROOD_CONTROLPLANE_GUARD_SWITCH_H
 
-#include <stdbool.h>
-
 #define RAFT_GUARD_HAZARDS(each)                                                                   \
     each(H1) each(H2) each(H3) each(H4) each(H5) each(H6) each(H7) each(H8) each(H9) each(H10)     \
         each(H11) each(H13) each(H14) each(H15) each(H16) each(H17) each(H18) each(H19) each(H20)  \

@@ -3,7 +3,6 @@
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_FRAME_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

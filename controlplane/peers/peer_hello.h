@@ -11,7 +11,6 @@
 #ifndef BROOD_CONTROLPLANE_PEERS_PEER_HELLO_H
 #define BROOD_CONTROLPLANE_PEERS_PEER_HELLO_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -17,11 +17,11 @@
 #define TICK_MS 1000
 
 /* peer_frame.c has its own copy of these constants, so that it does not depend on libraft. */
-G_STATIC_ASSERT(RAFT_IO_APPEND_ENTRIES == 1 && RAFT_IO_APPEND_ENTRIES_RESULT == 2 &&
-                RAFT_IO_REQUEST_VOTE == 3 && RAFT_IO_REQUEST_VOTE_RESULT == 4 &&
-                RAFT_IO_INSTALL_SNAPSHOT == 5 && RAFT_IO_TIMEOUT_NOW == 6);
-G_STATIC_ASSERT(RAFT_COMMAND == 1 && RAFT_BARRIER == 2 && RAFT_CHANGE == 3);
-G_STATIC_ASSERT(RAFT_STANDBY == 0 && RAFT_VOTER == 1 && RAFT_SPARE == 2);
+static_assert(RAFT_IO_APPEND_ENTRIES == 1 && RAFT_IO_APPEND_ENTRIES_RESULT == 2 &&
+              RAFT_IO_REQUEST_VOTE == 3 && RAFT_IO_REQUEST_VOTE_RESULT == 4 &&
+              RAFT_IO_INSTALL_SNAPSHOT == 5 && RAFT_IO_TIMEOUT_NOW == 6);
+static_assert(RAFT_COMMAND == 1 && RAFT_BARRIER == 2 && RAFT_CHANGE == 3);
+static_assert(RAFT_STANDBY == 0 && RAFT_VOTER == 1 && RAFT_SPARE == 2);
 
 struct peer_pump {
     uv_pipe_t local; /* our end; libraft has the other one */

@@ -6,7 +6,6 @@
 #include "controlplane/peers/peer_hello.h"
 #include "lib/tls/credentials.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/server_settings.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The flags, under their own names; strings are NULL where a flag was not given. */

@@ -7,7 +7,6 @@
 #include "lib/tls/watch.h"
 #include <glib.h>
 #include <pthread.h>
-#include <stdbool.h>
 
 struct server_identity_options {
     const char *data_dir;

@@ -10,7 +10,6 @@
 #include "controlplane/peers/peer_options.h"
 #include "controlplane/server/backups.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct server_options {

@@ -4,7 +4,6 @@
 
 #include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 enum members_of {

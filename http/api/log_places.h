@@ -4,7 +4,6 @@
 #define BROOD_HTTP_API_LOG_PLACES_H
 
 #include "raft_fsm/store/rollouts.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The node that ran an epoch of the child (0: its newest), as far as the child's record and the

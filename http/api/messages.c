@@ -227,8 +227,8 @@ static void retry_later(struct recipient *recipient)
 
 #define NOT_STORED(reason)                                                                         \
     "the child's new state was not stored, because " reason "; it continues from the stored state"
-G_STATIC_ASSERT(LIMIT_STATE_BYTES == 64 * 1024 && LIMIT_MESSAGE_BYTES == 64 * 1024);
-G_STATIC_ASSERT(LIMIT_RECEIPT_S == 600);
+static_assert(LIMIT_STATE_BYTES == 64 * 1024 && LIMIT_MESSAGE_BYTES == 64 * 1024);
+static_assert(LIMIT_RECEIPT_S == 600);
 
 static const struct {
     const char *status;

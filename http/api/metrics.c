@@ -428,7 +428,7 @@ static const struct {
     {"brood_job_failed", "gauge",
      "1 after a run fails, until a later run succeeds or the failure is dismissed."},
 };
-G_STATIC_ASSERT(G_N_ELEMENTS(child_metrics) == CHILD_METRICS);
+static_assert(G_N_ELEMENTS(child_metrics) == CHILD_METRICS);
 
 /* Jobs, and children that are stopped, completed or unknown, are neither up nor down. */
 static bool is_wanted(const struct child_record *child)

@@ -60,7 +60,7 @@ static uint64_t state_rank(Brood__ChildState state)
         STATE(FAILED),  STATE(LOST),      STATE(BACKOFF),  STATE(UNKNOWN),
         STATE(PENDING), STATE(STARTING),  STATE(STOPPING), STATE(RUNNING),
         STATE(STOPPED), STATE(SCHEDULED), STATE(COMPLETED)};
-    G_STATIC_ASSERT(G_N_ELEMENTS(problems_first) == CHILD_STATES);
+    static_assert(G_N_ELEMENTS(problems_first) == CHILD_STATES);
     for (size_t rank = 0; rank < CHILD_STATES; rank++)
         if (problems_first[rank] == state) return rank;
     return CHILD_STATES;

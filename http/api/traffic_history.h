@@ -5,7 +5,6 @@
 #define BROOD_HTTP_API_TRAFFIC_HISTORY_H
 
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 
 #define TRAFFIC_INTERVAL_MS 10000
 #define TRAFFIC_INTERVALS 360

@@ -7,7 +7,6 @@
 #define BROOD_HTTP_CORE_BATCH_FORMAT_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 #define BATCH_PATH "/v1/cluster/forwarded"
 #define BATCH_CONTENT_TYPE "application/octet-stream"

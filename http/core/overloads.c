@@ -1,7 +1,6 @@
 #include "http/core/overloads.h"
 #include "lib/base/lock_scope.h"
 
-#include <stdbool.h>
 #include <string.h>
 
 #define CLIENTS_MAX 64

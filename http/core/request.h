@@ -21,7 +21,6 @@
 #include <glib.h>
 #include <microhttpd.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct http_thread;

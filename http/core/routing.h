@@ -5,7 +5,6 @@
 #include "controlplane/decide/waiters.h"
 #include "http/core/target.h"
 #include "lib/model/outcome.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 struct request;

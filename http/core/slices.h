@@ -8,7 +8,6 @@
 #define BROOD_HTTP_CORE_SLICES_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 struct request;
 

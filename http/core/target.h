@@ -7,7 +7,6 @@
 #define BROOD_HTTP_CORE_TARGET_H
 
 #include "lib/model/fault.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

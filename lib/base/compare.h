@@ -2,7 +2,6 @@
 #ifndef BROOD_BASE_COMPARE_H
 #define BROOD_BASE_COMPARE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

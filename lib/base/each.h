@@ -10,7 +10,6 @@
 #define BROOD_BASE_EACH_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* For implementing a loop: declares `item` for the next statement, and runs that once. */
 #define EACH_DECLARE(type, item)                                                                   \

@@ -4,7 +4,6 @@
 #define BROOD_BASE_ERROR_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 #define BROOD_ERROR g_quark_from_static_string("brood")
 

@@ -3,7 +3,6 @@
 #define BROOD_BASE_FAIL_ERRNO_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Sets the error "cannot WHAT 'PATH': CAUSE", so `what` begins with a verb. Returns false. */
 bool fail_errno(GError **error, const char *what, const char *path);

@@ -4,7 +4,6 @@
 
 #include "lib/base/each.h"
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 /* A message with its defaults. It owns what is put into it; the caller frees it. */
 void *message_new(const ProtobufCMessageDescriptor *descriptor);

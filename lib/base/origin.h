@@ -3,8 +3,6 @@
 #ifndef BROOD_BASE_ORIGIN_H
 #define BROOD_BASE_ORIGIN_H
 
-#include <stdbool.h>
-
 /* Sent by brood's own programs, which may therefore call a server by any name. No page can set a
  * header that begins with "Sec-" (Fetch Standard, "forbidden request-header"). */
 #define ORIGIN_PROGRAM_HEADER "Sec-Brood-Program"

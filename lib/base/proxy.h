@@ -3,7 +3,6 @@
 #define BROOD_BASE_PROXY_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 
 /* Writes the IP address in `text` as inet_ntop does, and an IPv4-mapped one as IPv4. False, with
  * `address` unchanged, if `text` is anything but an address. */

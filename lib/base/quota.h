@@ -3,8 +3,6 @@
 #ifndef BROOD_BASE_QUOTA_H
 #define BROOD_BASE_QUOTA_H
 
-#include <stdbool.h>
-
 struct quota;
 /* The caller chooses the unit of `capacity` and of all amounts. */
 struct quota *quota_new(unsigned capacity);

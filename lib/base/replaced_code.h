@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_REPLACED_CODE_H
 #define BROOD_BASE_REPLACED_CODE_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define REPLACED_PATH_SIZE 256

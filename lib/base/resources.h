@@ -2,7 +2,6 @@
 #ifndef BROOD_BASE_RESOURCES_H
 #define BROOD_BASE_RESOURCES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define RESOURCES_INTERVAL_MS 5000 /* between two measurements */

@@ -1,6 +1,5 @@
 #include "lib/base/shared_string.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define CACHE_SLOTS 1021 /* a prime, because g_str_hash mixes little */

@@ -8,7 +8,6 @@
 #ifndef BROOD_BASE_THRESHOLD_H
 #define BROOD_BASE_THRESHOLD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define THRESHOLD_LITTLE 4

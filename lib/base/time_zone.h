@@ -3,7 +3,6 @@
 #define BROOD_BASE_TIME_ZONE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* Returns whether `name` has the form of a name in the database, such as "UTC" or "Europe/Berlin".

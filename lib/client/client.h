@@ -6,7 +6,6 @@
 
 #include "lib/tls/watch.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <uv.h>

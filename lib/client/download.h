@@ -6,7 +6,6 @@
 #include "lib/tls/watch.h"
 #include <glib.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The credentials for the cluster's own servers. */

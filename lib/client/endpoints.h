@@ -6,7 +6,6 @@
 #define BROOD_CLIENT_ENDPOINTS_H
 
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 #define BROOD_CLIENT_SUMMED_FILE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct summed_file;

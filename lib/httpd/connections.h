@@ -10,7 +10,6 @@
 #include "lib/httpd/tls_port.h"
 #include <microhttpd.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 
 /* In a server's request to an agent: the name of the client on whose behalf it is sent. */
 #define HTTP_CLIENT_HEADER "X-Brood-Client"

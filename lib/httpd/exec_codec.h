@@ -5,7 +5,6 @@
 #define BROOD_HTTPD_EXEC_CODEC_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define EXEC_PROTOCOL "v5.channel.k8s.io"

@@ -6,7 +6,6 @@
 #define BROOD_HTTPD_HTTP_READER_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define HEAD_BYTES_MAX 32768

@@ -13,7 +13,7 @@ enum {
     AT_RECEIPT_SIZE = 26,
 };
 #define HEADER_BYTES 27
-G_STATIC_ASSERT(LIMIT_CHILD_NAME_SIZE <= UINT8_MAX);
+static_assert(LIMIT_CHILD_NAME_SIZE <= UINT8_MAX);
 
 void link_frame_append(GString *output, const struct link_frame *frame)
 {

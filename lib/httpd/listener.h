@@ -3,7 +3,6 @@
 #define BROOD_HTTP_SERVE_LISTENER_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Where a child with `api` can store a listener: see agent/exposure/listener_store.h. It is in the
  * directory of BROOD_ADDR_FILE. */

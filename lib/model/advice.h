@@ -6,7 +6,6 @@
 #include "lib/model/fault.h"
 #include "lib/model/limits.h"
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 
 enum advice_code {
 #define ROW(code, text) ADVICE_##code,

@@ -4,7 +4,7 @@
 
 struct arena_block {
     struct arena_block *previous;
-    _Alignas(max_align_t) char bytes[];
+    alignas(max_align_t) char bytes[];
 };
 
 static void *arena_allocate(void *data, size_t size)

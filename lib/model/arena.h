@@ -17,7 +17,7 @@ struct arena {
     struct arena_block *blocks; /* beyond the first bytes */
     char *next;
     size_t left;
-    _Alignas(max_align_t) char first[ARENA_FIRST];
+    alignas(max_align_t) char first[ARENA_FIRST];
 };
 
 void arena_begin(struct arena *arena);

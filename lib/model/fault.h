@@ -3,8 +3,6 @@
 #ifndef BROOD_MODEL_FAULT_H
 #define BROOD_MODEL_FAULT_H
 
-#include <stdbool.h>
-
 /* The codes of the API's problem documents, in the order of their HTTP status. */
 enum fault_code {
     FAULT_NONE = 0,

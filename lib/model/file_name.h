@@ -10,7 +10,6 @@
 #define BROOD_MODEL_FILE_NAME_H
 
 #include "lib/model/limits.h"
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #ifndef BROOD_MODEL_HUMAN_H
 #define BROOD_MODEL_HUMAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* "500ms", "5s", "1.5m", "1h30m", "2d"; a bare number counts seconds; "0" is fine. False:

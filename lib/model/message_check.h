@@ -5,7 +5,6 @@
 
 #include "lib/model/fault.h"
 #include <protobuf-c/protobuf-c.h>
-#include <stdbool.h>
 
 /* True when, in the message and all within it, each enum has a value of this version's schema and
  * each field `name` is set. Otherwise false, with FAULT_INVALID and the field. */

@@ -4,7 +4,6 @@
 #define BROOD_MODEL_OUTCOME_H
 
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 
 #define OUTCOME(name) BROOD__VERDICT__OUTCOME__##name
 

@@ -8,7 +8,6 @@
 
 #include "lib/model/schema/spec.pb-c.h"
 #include "lib/model/schema/status.pb-c.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The shortest delay in a crash loop, even if backoff.max is lower. Every start and exit is written

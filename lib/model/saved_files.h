@@ -14,7 +14,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 
 #define ORIGIN(origin) BROOD__FILES_VERSION__ORIGIN__##origin
 /* An object's id is INDEX << OBJECT_INDEX_SHIFT | COUNTER. Up to LIMIT_INDEX, it is exact in JSON.

@@ -8,7 +8,7 @@
 #define PIECE_COST_BYTES 48 /* the JSON of a piece without its text; shorter matches do not pay */
 #define TEXT_MIN_BYTES 256
 #define SLOT_BITS 12
-G_STATIC_ASSERT(LIMIT_STATE_BYTES / BLOCK_BYTES < 1u << SLOT_BITS);
+static_assert(LIMIT_STATE_BYTES / BLOCK_BYTES < 1u << SLOT_BITS);
 
 static bool begins_character(struct json_text text, size_t at)
 {

@@ -3,7 +3,6 @@
 #ifndef BROOD_MODEL_STOP_ORDER_H
 #define BROOD_MODEL_STOP_ORDER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -13,8 +13,8 @@ struct retention {
 static const struct retention usual = {LIMIT_RECEIPTS, RECEIPTS_SURPLUS, LIMIT_REPLY_RECEIPT_BYTES};
 static const struct retention sparing = {16, 48, 4096};
 
-G_STATIC_ASSERT(LIMIT_RECEIPTS + RECEIPTS_SURPLUS <= UINT16_MAX);
-G_STATIC_ASSERT(LIMIT_MESSAGE_BYTES <= LIMIT_REPLY_RECEIPT_BYTES);
+static_assert(LIMIT_RECEIPTS + RECEIPTS_SURPLUS <= UINT16_MAX);
+static_assert(LIMIT_MESSAGE_BYTES <= LIMIT_REPLY_RECEIPT_BYTES);
 
 struct stored_state *stored_state_ref(const struct stored_state *stored)
 {

@@ -4,7 +4,6 @@
 #define BROOD_PACK_BYTE_STREAM_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

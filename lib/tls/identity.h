@@ -4,7 +4,6 @@
 #ifndef BROOD_TLS_IDENTITY_H
 #define BROOD_TLS_IDENTITY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TLS_NAME_SIZE 64

@@ -3,7 +3,6 @@
 #define BROOD_TLS_MANAGED_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 #define TLS_DIRECTORY_BUNDLE "ca.pem"
 #define TLS_DIRECTORY_CERTIFICATE "cert.pem"

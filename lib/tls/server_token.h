@@ -6,7 +6,6 @@
 #define BROOD_TLS_SERVER_TOKEN_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Returns the secret of the server whose --tls-dir is `directory`, for g_free. Returns NULL with an
  * error if the key cannot be read. */

@@ -8,7 +8,6 @@
 #define BROOD_PROXY_DECIDE_RESPONSE_HOLD_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define HOLD_PIECE_BYTES (256u * 1024) /* a piece exceeds this by at most one read */

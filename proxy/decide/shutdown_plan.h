@@ -6,7 +6,6 @@
 #ifndef BROOD_PROXY_DECIDE_SHUTDOWN_PLAN_H
 #define BROOD_PROXY_DECIDE_SHUTDOWN_PLAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SHUTDOWN_SLOW_MS 250 /* a request of this age prevents a pause */

@@ -3,7 +3,6 @@
 #define BROOD_PROXY_DECIDE_TRAFFIC_H
 
 #include "proxy/decide/cause.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define TRAFFIC_STATUSES 600

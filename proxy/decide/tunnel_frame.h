@@ -9,7 +9,6 @@
 #define BROOD_PROXY_DECIDE_TUNNEL_FRAME_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -12,7 +12,7 @@
 
 /* Declares the handlers of each row, which take their member of Command: check_put_child and
  * apply_put_child take a Brood__PutChild. A command without a dry run defines no check. */
-#define COMMAND_TYPE(member) __typeof__(*((Brood__Command *)NULL)->member)
+#define COMMAND_TYPE(member) typeof(*((Brood__Command *)NULL)->member)
 #define DECLARE_HANDLERS(KIND, member, apply, dry_run, disk, access, secrets)                      \
     bool check_##member(const struct state *state, const COMMAND_TYPE(member) * command,           \
                         struct apply_result * result);                                             \

@@ -4,7 +4,6 @@
 
 #include "raft_fsm/store/state.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A snapshot holds references to the state's records. Take it while the state cannot change;

@@ -4,7 +4,7 @@
 #include "raft_fsm/store/state_internal.h"
 
 enum { ABSENT, PLAIN, VALID, CHANGED, STRANDED, SOLE, STATES, DEFECT };
-G_STATIC_ASSERT(SOLE == (int)FILE_COPY(SOLE));
+static_assert(SOLE == (int)FILE_COPY(SOLE));
 
 /* The next state. The columns are the present one, in the order above. */
 static const uint8_t transitions[COPY_EVENTS][STATES] = {

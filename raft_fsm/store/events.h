@@ -8,7 +8,6 @@
 #include "lib/model/schema/storage.pb-c.h"
 #include "raft_fsm/store/record_ref.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

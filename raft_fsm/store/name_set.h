@@ -9,7 +9,6 @@
 #ifndef BROOD_RAFT_FSM_STORE_NAME_SET_H
 #define BROOD_RAFT_FSM_STORE_NAME_SET_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 struct name_set;

@@ -16,7 +16,6 @@
 #include "raft_fsm/store/record_ref.h"
 #include "raft_fsm/store/walk.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

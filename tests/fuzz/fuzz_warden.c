@@ -70,7 +70,7 @@ pid_t spawn_clone(int cgroup, bool *shared)
     return last_pid % 7 == 0 ? (last_pid++, -1) : ++last_pid;
 }
 
-_Noreturn void spawn_run(const struct spawn *spawn)
+[[noreturn]] void spawn_run(const struct spawn *spawn)
 {
     (void)spawn;
     g_assert_not_reached();
@@ -347,7 +347,7 @@ static void clear(void)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
-    static uint8_t message[WARDEN_MESSAGE_SIZE_MAX + 8] __attribute__((aligned(8)));
+    static alignas(8) uint8_t message[WARDEN_MESSAGE_SIZE_MAX + 8];
     static int highest = -1;
     if (agent < 0) {
         g_assert(loop_open() && start_open());

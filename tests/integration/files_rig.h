@@ -11,7 +11,6 @@
 
 #include <check.h>
 #include <raft/uv.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -1,6 +1,5 @@
 /* no_heap.c — a heap for a program that has none: before main (the loader's own needs) it gives
  * what is asked for; after that a request ends the program. */
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdlib.h>
@@ -16,7 +15,7 @@
 #endif
 
 #if !SANITIZED
-static uint8_t heap[256 * 1024] __attribute__((aligned(16)));
+static alignas(16) uint8_t heap[256 * 1024];
 static size_t used;
 static bool in_main;
 

@@ -7,7 +7,6 @@
 #include "tests/lib/timeout.h"
 
 #include <check.h>
-#include <stdbool.h>
 
 extern char *directory;
 extern uv_loop_t loop;

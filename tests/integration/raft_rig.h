@@ -11,7 +11,6 @@
 #include "tests/integration/peer_files.h"
 
 #include <check.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 #define MEMBERS 3
@@ -22,7 +21,7 @@ enum rig_mode { RIG_OPEN, RIG_TLS, RIG_MODES };
 
 struct cluster;
 /* Runs server `i` in this process, which it ends. */
-void member_run(const struct cluster *cluster, size_t i) __attribute__((noreturn));
+[[noreturn]] void member_run(const struct cluster *cluster, size_t i);
 /* An entry that puts the child w-PROPOSER-SEQUENCE. */
 uint8_t *put_entry(uint64_t proposer, uint64_t sequence, size_t *size);
 /* The signals that steer a member wait until it can take them (SIG_BLOCK, SIG_UNBLOCK). */

@@ -339,7 +339,7 @@ END_TEST
 /* Sends `size` bytes of a message that is good but for what `spoil` did to it. */
 static void send_spoilt(struct rig *rig, void (*spoil)(struct warden_start *start), size_t size)
 {
-    static char buffer[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
+    static alignas(8) char buffer[WARDEN_MESSAGE_SIZE_MAX];
     memset(buffer, 'x', sizeof buffer);
     size_t packed = rig_pack_start(
         &(struct rig_child){.name = "bad", .command = (const char *[]){"true", NULL}}, buffer);

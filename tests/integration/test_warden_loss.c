@@ -168,7 +168,7 @@ END_TEST
 START_TEST(an_agent_that_does_not_listen_loses_nothing)
 {
     struct rig *rig = rig_open();
-    static char buffer[4096] __attribute__((aligned(8)));
+    static alignas(8) char buffer[4096];
     static uint8_t received_kinds[BACKLOG];
     unsigned sent = 0, ended = 0;
     bool full = false;

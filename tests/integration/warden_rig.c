@@ -348,7 +348,7 @@ size_t rig_pack_start(const struct rig_child *child, void *buffer)
 
 void rig_start(struct rig *rig, const struct rig_child *child)
 {
-    static char buffer[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
+    static alignas(8) char buffer[WARDEN_MESSAGE_SIZE_MAX];
     rig_send(rig, buffer, rig_pack_start(child, buffer));
 }
 

@@ -5,7 +5,6 @@
 
 #include "agent/helpers/warden/protocol.h"
 #include "tests/lib/timeout.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -2,8 +2,6 @@
 #ifndef BROOD_TESTS_LIB_BUSY_DAEMON_H
 #define BROOD_TESTS_LIB_BUSY_DAEMON_H
 
-#include <stdbool.h>
-
 /* Sets whether every daemon reports that it has work to do immediately, instead of its real
  * timeout. May be called from any thread. */
 void busy_daemon_set(bool busy);

@@ -12,7 +12,6 @@
 #include <pthread.h>
 #include <stdarg.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,13 +24,13 @@
 #define RESPITE 6
 
 #define NEXT(function)                                                                             \
-    static __typeof__(function) *next;                                                             \
+    static typeof(function) *next;                                                                 \
     if (next == NULL) *(void **)&next = dlsym(RTLD_NEXT, #function)
 
 static unsigned seed;
 static int64_t max_us; /* 0: nothing is delayed */
 static atomic_uint thread_count;
-static _Thread_local struct {
+static thread_local struct {
     unsigned random;
     int one_in; /* of its wake-ups are delayed; 0 before the first */
     int64_t respite_until_us;

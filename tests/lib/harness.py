@@ -4,10 +4,12 @@ import collections
 import contextlib
 import ctypes
 import fcntl
+import functools
 import http.client
 import os
 import pathlib
 import re
+import shutil
 import signal
 import socket
 import struct
@@ -18,6 +20,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]  # of the source tree
 
 # How long a test waits for something that must happen. Only a failing test waits this long.
 DEADLINE_S = 60
+NODE_RELEASE = 26  # the oldest that the JavaScript library supports
 CPUS = os.sched_getaffinity(0)
 # What brood, libc, GLib, Check, the sanitizers and `run` print when a program crashes.
 DEFECT = re.compile(r"trace of the .* on SIG(?!USR2).*|internal error: .*")  # in a daemon's log
@@ -163,6 +166,13 @@ def kill_all(pids, signal_number=signal.SIGKILL):
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal_number)
+
+
+@functools.cache
+def has_recent_node():
+    if shutil.which("node") is None:
+        return False
+    return int(call("node", "--version").lstrip("v").partition(".")[0]) >= NODE_RELEASE
 
 
 def call(*command, **options):

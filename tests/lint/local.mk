@@ -6,7 +6,7 @@ EXTRA_DIST += $(wildcard $(srcdir)/tests/lint/check_*) tests/lint/pure_symbols
 ANALYZE = %.c
 analyzed = $(sort $(filter-out tests/% examples/%,$(filter $(ANALYZE),$(DIST_SOURCES))))
 analyze/%: % $(BUILT_SOURCES)
-	@clang-tidy-19 --quiet $< -- -std=gnu11 -fno-caret-diagnostics $(DEFS) $(DEFAULT_INCLUDES) $(filter-out -MMD -MP,$(AM_CPPFLAGS)) $(CPPFLAGS)
+	@clang-tidy-19 --quiet $< -- -std=gnu23 -fno-caret-diagnostics $(DEFS) $(DEFAULT_INCLUDES) $(filter-out -MMD -MP,$(AM_CPPFLAGS)) $(CPPFLAGS)
 
 .PHONY: analyze
 analyze:

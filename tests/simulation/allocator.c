@@ -1,7 +1,7 @@
 /* allocator.c — free lists in front of glibc's malloc, which took a fifth of the simulation's time.
  * A build with sanitizers leaves this file out (see local.mk). */
 #include <assert.h>
-#include <stdbool.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,7 +26,7 @@ struct block {
 static char *arena; /* mapped at the first call, before there is a second thread */
 static _Atomic size_t slab_count;
 static uint8_t slab_bins[SLABS];
-static _Thread_local struct block *free_lists[BINS]; /* a GThreadPool may bring a thread */
+static thread_local struct block *free_lists[BINS]; /* a GThreadPool may bring a thread */
 
 /* BINS: it is glibc's, or NULL. */
 static size_t bin_of(const void *memory)
@@ -83,7 +83,7 @@ void *malloc(size_t size)
 void *calloc(size_t count, size_t size)
 {
     size_t total;
-    void *memory = __builtin_mul_overflow(count, size, &total) ? NULL : allocate(total);
+    void *memory = ckd_mul(&total, count, size) ? NULL : allocate(total);
     if (memory == NULL) return __libc_calloc(count, size);
     explicit_bzero(memory, total); /* gcc would inline memset as `rep stos`, which starts slowly */
     return memory;

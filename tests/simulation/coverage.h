@@ -2,7 +2,6 @@
 #ifndef BROOD_SIMULATION_COVERAGE_H
 #define BROOD_SIMULATION_COVERAGE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 

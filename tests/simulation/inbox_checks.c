@@ -52,7 +52,7 @@ static struct {
 
 static const char *const names[] = {TRADER_CHILD,        TRADER_SERVICE "/a", TRADER_SERVICE "/b",
                                     TRADER_SERVICE "/c", TRADER_SERVICE "/d", "nobody"};
-G_STATIC_ASSERT(G_N_ELEMENTS(names) == TRADERS + 1);
+static_assert(G_N_ELEMENTS(names) == TRADERS + 1);
 
 const char *trader_name(unsigned trader)
 {

@@ -131,9 +131,8 @@ static void check_grant(const struct agent_node *node, uint64_t term, uint64_t e
 }
 
 /* The linker wraps the product's functions with these (see local.mk). */
-__typeof__(lease_holder_apply_grant) __real_lease_holder_apply_grant,
-    __wrap_lease_holder_apply_grant;
-__typeof__(lease_vouched) __real_lease_vouched, __wrap_lease_vouched;
+typeof(lease_holder_apply_grant) __real_lease_holder_apply_grant, __wrap_lease_holder_apply_grant;
+typeof(lease_vouched) __real_lease_vouched, __wrap_lease_vouched;
 
 bool __wrap_lease_holder_apply_grant(struct lease_holder *real, const Brood__LeaseGrant *grant,
                                      uint64_t sent_ms)

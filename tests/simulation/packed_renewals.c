@@ -7,8 +7,8 @@
 #include <string.h>
 
 /* The linker wraps the product's functions with these. */
-__typeof__(json_encode_text) __real_json_encode_text, __wrap_json_encode_text;
-__typeof__(json_decode_tolerant) __real_json_decode_tolerant, __wrap_json_decode_tolerant;
+typeof(json_encode_text) __real_json_encode_text, __wrap_json_encode_text;
+typeof(json_decode_tolerant) __real_json_decode_tolerant, __wrap_json_decode_tolerant;
 
 static bool is_packed(const ProtobufCMessageDescriptor *type)
 {

@@ -25,8 +25,6 @@
 #ifndef BROOD_SIMULATION_SCENARIO_H
 #define BROOD_SIMULATION_SCENARIO_H
 
-#include <stdbool.h>
-
 /* Runs one file, and prints its name and any failure. Returns whether it passed. */
 bool scenario_run(const char *path, const char *scratch, bool shown);
 

@@ -64,11 +64,10 @@ int kernel_fcntl(int descriptor, int command, ...)
     return -1;
 }
 
-int kernel_ioctl(int descriptor, unsigned long request, ...)
+int kernel_ioctl(int, unsigned long, ...)
 {
     va_list arguments;
-    (void)descriptor;
-    va_start(arguments, request);
+    va_start(arguments);
     *va_arg(arguments, int *) = 0; /* all output was read */
     va_end(arguments);
     return 0;
@@ -324,7 +323,7 @@ pid_t spawn_clone(int cgroup, bool *shared)
     return kernel.clone(kernel.machine, cgroup, last_outcome);
 }
 
-_Noreturn void spawn_run(const struct spawn *spawn)
+[[noreturn]] void spawn_run(const struct spawn *spawn)
 {
     (void)spawn; /* the simulated kernel runs the process */
     abort();

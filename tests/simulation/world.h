@@ -7,7 +7,6 @@
 #define BROOD_SIMULATION_WORLD_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

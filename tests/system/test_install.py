@@ -36,6 +36,22 @@ def test_configure_finds_libraft_or_says_why_it_is_unsuitable(directory, setting
     assert f"checking for libraft 0.15.0... {lib}/libraft.a" in configure("0.15.0")
 
 
+@pytest.mark.parametrize(
+    "macros, is_accepted",
+    [
+        ("-D__GNUC__=15", False),
+        ("-D__GNUC__=16", True),
+        ("-D__clang__ -D__clang_major__=21 -D__GNUC__=16", False),
+        ("-D__clang__ -D__clang_major__=22 -D__GNUC__=4", True),
+    ],
+)
+def test_only_a_recent_compiler_is_accepted(macros, is_accepted):
+    compiler = f"cpp -undef {macros}"
+    command, environment = [ROOT / "build-aux/needs", "compiler"], dict(os.environ, CC=compiler)
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert (done.returncode, done.stdout) == ((0, f"{compiler}\n") if is_accepted else (1, ""))
+
+
 def build_example(root, source, program):
     """Builds hello.c with the flags from pkg-config, and runs it with the installed library."""
     (description,) = root.rglob("brood.pc")
@@ -85,7 +101,7 @@ def test_the_tarball_passes_distcheck(options):
     run(
         *("env", "-u", "MAKEFLAGS", "-u", "MAKELEVEL", "XZ_OPT=-0"),
         *("make", "-s", "-C", options.build, f"-j{os.cpu_count()}", "distcheck"),
-        "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CC=clang CFLAGS=-O0",
+        "DISTCHECK_CONFIGURE_FLAGS=--enable-werror CC=clang-22 CFLAGS=-O0",
         *(f"check_PROGRAMS={tests}", f"TESTS={tests}", "check_DATA=", "VERBOSE=1"),
     )
 

@@ -6,7 +6,6 @@
 
 #include "agent/checks/decide/notify_message.h"
 #include "lib/model/schema/status.pb-c.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CHECK_REASON_SIZE 320

@@ -2,7 +2,6 @@
 #ifndef BROOD_AGENT_CHECKS_DECIDE_HTTP_RESPONSE_H
 #define BROOD_AGENT_CHECKS_DECIDE_HTTP_RESPONSE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define HTTP_RESPONSE_BYTES 4096 /* the rest is ignored */

@@ -3,7 +3,6 @@
 #ifndef BROOD_AGENT_CHECKS_DECIDE_NOTIFY_MESSAGE_H
 #define BROOD_AGENT_CHECKS_DECIDE_NOTIFY_MESSAGE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

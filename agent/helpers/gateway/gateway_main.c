@@ -49,7 +49,7 @@ struct gateway {
 /* libslirp speaks Ethernet, and the TUN device only IP. */
 static const uint8_t child_link_address[ETH_ALEN] = {0x02, 0, 0, 0, 0, 0x02};
 
-static _Noreturn void fail(const char *operation)
+[[noreturn]] static void fail(const char *operation)
 {
     fprintf(stderr, GATEWAY_PROGRAM ": cannot %s: %s\n", operation, g_strerror(errno));
     _exit(EXIT_FAILURE);

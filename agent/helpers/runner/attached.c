@@ -17,13 +17,13 @@
 #define EXIT_NOT_EXECUTABLE 126 /* likewise */
 #define KILLED W_EXITCODE(0, SIGKILL)
 
-static _Noreturn void fail(const char *operation)
+[[noreturn]] static void fail(const char *operation)
 {
     fprintf(stderr, "brood: cannot %s: %s\n", operation, g_strerror(errno));
     _exit(RUNNER_EXIT_NOT_EXECUTED);
 }
 
-static _Noreturn void become_command(struct exec_context *context, pid_t parent)
+[[noreturn]] static void become_command(struct exec_context *context, pid_t parent)
 {
     const Brood__RunnerRequest *request = context->request;
     close(RUNNER_CONTROL_FD);

@@ -4,7 +4,6 @@
 #define BROOD_AGENT_HELPERS_RUNNER_DESCENDANTS_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Returns an array of pid_t, with parents before their children and older siblings first. Free it

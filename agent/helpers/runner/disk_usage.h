@@ -4,7 +4,6 @@
 #define BROOD_AGENT_HELPERS_RUNNER_DISK_USAGE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define DISK_USAGE_ENTRY_BYTES 4096 /* the least that a name counts, which also bounds inodes */

@@ -6,7 +6,6 @@
 #define BROOD_AGENT_HELPERS_RUNNER_FILE_USER_H
 
 #include "lib/model/schema/agent.pb-c.h"
-#include <stdbool.h>
 
 /* Selects the child's user and groups, or the runner's own, and returns the previous selection.
  * Has no effect if the runner is unprivileged or the child runs as root. Preserves errno. Exits the

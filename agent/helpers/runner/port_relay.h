@@ -4,7 +4,6 @@
 #ifndef BROOD_AGENT_HELPERS_RUNNER_PORT_RELAY_H
 #define BROOD_AGENT_HELPERS_RUNNER_PORT_RELAY_H
 
-#include <stdbool.h>
 #include <sys/socket.h>
 
 enum relay_direction {

@@ -346,7 +346,7 @@ struct private_network *private_network_open(const struct exec_context *context,
 
 /* ---------------------------------------------------------------- the gateway */
 
-static _Noreturn void become_gateway(const struct private_network *network, int control)
+[[noreturn]] static void become_gateway(const struct private_network *network, int control)
 {
     GPtrArray *arguments = g_ptr_array_new();
     g_ptr_array_add(arguments, network->gateway_path);

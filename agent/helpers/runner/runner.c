@@ -63,7 +63,8 @@ static void task_end(struct task *task, int status)
     task->status = status;
 }
 
-static _Noreturn void run(struct runner *runner, const Brood__Hook *hook, pid_t parent, int outcome)
+[[noreturn]] static void run(struct runner *runner, const Brood__Hook *hook, pid_t parent,
+                             int outcome)
 {
     /* Without a cgroup, our process group is all that the warden can fence. */
     if (!runner->context.request->weak) setsid();

@@ -526,7 +526,7 @@ static void clean_up(struct runner *runner, bool ended_well)
     enter(runner, BROOD__RUNNER_REPORT__STAGE__ENDING);
 }
 
-static _Noreturn void exit_as(int status)
+[[noreturn]] static void exit_as(int status)
 {
     sigset_t one;
     if (WIFEXITED(status)) _exit(WEXITSTATUS(status));
@@ -539,20 +539,20 @@ static _Noreturn void exit_as(int status)
     _exit(EXIT_FAILURE);
 }
 
-static _Noreturn void exit_with_error(int code, const char *why)
+[[noreturn]] static void exit_with_error(int code, const char *why)
 {
     fprintf(stderr, RUNNER_PROGRAM ": %s\n", why);
     _exit(code);
 }
 
-static _Noreturn void exit_with_errno(int code, const char *operation)
+[[noreturn]] static void exit_with_errno(int code, const char *operation)
 {
     fprintf(stderr, RUNNER_PROGRAM ": cannot %s: %s\n", operation, g_strerror(errno));
     _exit(code);
 }
 
 /* Does what a runner that was killed has left undone. The agent reads a failure from stderr. */
-static _Noreturn void clean_up_late(struct runner *runner)
+[[noreturn]] static void clean_up_late(struct runner *runner)
 {
     struct start_failure failure;
     runner->main.status = W_EXITCODE(0, SIGKILL);
@@ -568,7 +568,7 @@ static _Noreturn void clean_up_late(struct runner *runner)
 /* ---------------------------------------------------------------- check commands */
 
 /* A check command sees what the program sees. */
-static _Noreturn void become_check(struct exec_context *context, pid_t parent)
+[[noreturn]] static void become_check(struct exec_context *context, pid_t parent)
 {
     struct start_failure failure;
     Brood__Hook check = BROOD__HOOK__INIT;
@@ -580,7 +580,7 @@ static _Noreturn void become_check(struct exec_context *context, pid_t parent)
 
 /* Without cgroups only a subreaper can find all that a check command has started. SIGTERM, from
  * the agent or at its death, kills the command. */
-static _Noreturn void supervise_check(struct runner *runner)
+[[noreturn]] static void supervise_check(struct runner *runner)
 {
     pid_t self = getpid();
     if (prctl(PR_SET_PDEATHSIG, SIGTERM) != 0)

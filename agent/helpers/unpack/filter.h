@@ -9,6 +9,6 @@
 #define BROOD_AGENT_HELPERS_UNPACK_FILTER_H
 
 /* `arguments` are those after --filter; there are at least two. */
-_Noreturn void filter_run(int count, char **arguments);
+[[noreturn]] void filter_run(int count, char **arguments);
 
 #endif

@@ -38,7 +38,8 @@ struct unpacking {
 };
 
 /* Uses _exit, as main does, because exit handlers may need files that are no longer accessible. */
-__attribute__((format(printf, 2, 3))) static _Noreturn void fail(int code, const char *format, ...)
+[[noreturn]] __attribute__((format(printf, 2, 3))) static void fail(int code, const char *format,
+                                                                    ...)
 {
     va_list arguments;
     va_start(arguments, format);

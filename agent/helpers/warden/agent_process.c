@@ -130,7 +130,7 @@ static void run_kept(int kept)
 
 /* A session of its own, so that ctrl-C reaches the warden alone, which then signals the agent. It
  * must outlive the warden (it empties the leftover cgroups), so there is no death signal. */
-static _Noreturn void run(int socket, int lease)
+[[noreturn]] static void run(int socket, int lease)
 {
     setsid();
     /* Each descriptor may currently have the other's target number. */
@@ -150,7 +150,7 @@ static _Noreturn void run(int socket, int lease)
     _exit(EXIT_NOT_EXECUTED);
 }
 
-static _Noreturn void run_check(int output)
+[[noreturn]] static void run_check(int output)
 {
     size_t count = 0;
     while (agent.arguments[count] != NULL)

@@ -6,7 +6,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_AGENT_PROCESS_H
 #define BROOD_AGENT_HELPERS_WARDEN_AGENT_PROCESS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

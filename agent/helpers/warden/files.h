@@ -3,7 +3,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_FILES_H
 #define BROOD_AGENT_HELPERS_WARDEN_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

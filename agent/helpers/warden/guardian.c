@@ -171,7 +171,7 @@ static void watch_warden(const int descriptors[static KEPT])
 }
 
 /* All signals are blocked, as in the warden; only a SIGKILL ends it before its time. */
-static _Noreturn void guard(pid_t warden)
+[[noreturn]] static void guard(pid_t warden)
 {
     setsid();
     set_process_title();

@@ -10,7 +10,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_GUARDIAN_H
 #define BROOD_AGENT_HELPERS_WARDEN_GUARDIAN_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

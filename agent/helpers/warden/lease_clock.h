@@ -8,7 +8,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_LEASE_CLOCK_H
 #define BROOD_AGENT_HELPERS_WARDEN_LEASE_CLOCK_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define LEASE_CLOCK_MAX_MS 3600000u

@@ -34,7 +34,7 @@ static struct {
     struct warden_freeze list[WARDEN_FREEZES_MAX + 1];
 } answers;
 
-static uint8_t buffer[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
+static alignas(8) uint8_t buffer[WARDEN_MESSAGE_SIZE_MAX];
 
 static void set_blocked(bool blocked, uint32_t wanted)
 {

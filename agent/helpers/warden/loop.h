@@ -3,7 +3,6 @@
 #define BROOD_AGENT_HELPERS_WARDEN_LOOP_H
 
 #include "lib/base/clock.h"
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/epoll.h>
 

@@ -81,7 +81,7 @@ static void empty_pipe(int pipe, uint64_t silence, _Atomic uint64_t *lost)
     (void)ignored;
 }
 
-static _Noreturn void empty_pipes(pid_t warden, uint64_t silence)
+[[noreturn]] static void empty_pipes(pid_t warden, uint64_t silence)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != warden) _exit(0);

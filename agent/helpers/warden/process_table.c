@@ -7,9 +7,9 @@
 
 #define BUCKETS 1024u
 
-_Static_assert(LIMIT_NODE_CHILDREN < UINT16_MAX, "slots are kept in 16 bits");
+static_assert(LIMIT_NODE_CHILDREN < UINT16_MAX, "slots are kept in 16 bits");
 
-static _Alignas(4096) struct {
+static alignas(4096) struct {
     unsigned used, freed;                       /* `used`: the highest slot ever taken */
     uint16_t by_name[BUCKETS], by_pid[BUCKETS]; /* slots; 0 ends a chain */
     struct process processes[LIMIT_NODE_CHILDREN];

@@ -5,7 +5,6 @@
 
 #include "agent/helpers/warden/protocol.h"
 #include "lib/model/limits.h"
-#include <stdbool.h>
 #include <sys/types.h>
 
 enum process_state {

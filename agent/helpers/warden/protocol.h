@@ -16,7 +16,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_PROTOCOL_H
 #define BROOD_AGENT_HELPERS_WARDEN_PROTOCOL_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

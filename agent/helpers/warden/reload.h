@@ -11,7 +11,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_RELOAD_H
 #define BROOD_AGENT_HELPERS_WARDEN_RELOAD_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -9,7 +9,7 @@ static bool is_alphanumeric(char letter)
     return (letter >= 'a' && letter <= 'z') || (letter >= '0' && letter <= '9');
 }
 
-_Static_assert(WARDEN_NAME_SIZE > LIMIT_CHILD_NAME_SIZE, "every name must fit");
+static_assert(WARDEN_NAME_SIZE > LIMIT_CHILD_NAME_SIZE, "every name must fit");
 
 static bool key_is_good(const char *key)
 {

@@ -5,7 +5,6 @@
 
 #include "agent/helpers/warden/protocol.h"
 #include "lib/model/limits.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The strings of a WARDEN_START, found in the message itself: NULL-terminated. */

@@ -19,7 +19,7 @@
 
 #define NOTIFY_PREFIX "NOTIFY_SOCKET="
 
-_Static_assert(SPAWN_LOW_DESCRIPTORS - 1 <= UINT8_MAX, "process.given has a byte for each");
+static_assert(SPAWN_LOW_DESCRIPTORS - 1 <= UINT8_MAX, "process.given has a byte for each");
 
 static int null_input = -1;
 static pid_t warden;

@@ -25,7 +25,7 @@ void log_line(enum log_level level, const char *format, ...) __attribute__((form
 #define log_about(level, identity, format, ...)                                                    \
     log_line(level, "%s %llu/%u%s: " format, (identity)->name,                                     \
              (unsigned long long)(identity)->epoch, (identity)->incarnation & ~WARDEN_CLEANUP,     \
-             warden_is_cleanup(identity) ? " clean-up" : "", ##__VA_ARGS__)
+             warden_is_cleanup(identity) ? " clean-up" : "" __VA_OPT__(, ) __VA_ARGS__)
 /* On in every build. Not assert(3), which allocates and can block on stderr. A warden that aborts
  * takes all children with it, so this is only for mistakes that would break a guarantee. */
 #define warden_assert(condition)                                                                   \

@@ -4,7 +4,6 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_WATCHDOG_H
 #define BROOD_AGENT_HELPERS_WARDEN_WATCHDOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Opens `device` (NULL: none), which starts its timer. A file that is not a watchdog is fed all the

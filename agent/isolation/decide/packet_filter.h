@@ -6,7 +6,6 @@
 #define BROOD_AGENT_ISOLATION_DECIDE_PACKET_FILTER_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,7 +1,6 @@
 #include "agent/isolation/decide/resolv_conf.h"
 #include "agent/isolation/decide/gateway_program.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define KEYWORD "nameserver"

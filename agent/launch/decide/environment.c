@@ -8,7 +8,6 @@
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
-#include <stdbool.h>
 #include <string.h>
 
 #define PREFIX "BROOD_"

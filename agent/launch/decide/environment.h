@@ -5,7 +5,6 @@
 #include "lib/model/schema/spec.pb-c.h"
 #include "lib/model/spec/parameters.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 struct environment_facts {

@@ -3,7 +3,6 @@
 #ifndef BROOD_AGENT_LAUNCH_DECIDE_PORT_POOL_H
 #define BROOD_AGENT_LAUNCH_DECIDE_PORT_POOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct port_range {

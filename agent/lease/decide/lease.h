@@ -4,7 +4,6 @@
 #define BROOD_AGENT_LEASE_DECIDE_LEASE_H
 
 #include "lib/model/schema/agent.pb-c.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 struct lease {

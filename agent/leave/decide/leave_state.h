@@ -2,8 +2,6 @@
 #ifndef BROOD_AGENT_LEAVE_DECIDE_LEAVE_STATE_H
 #define BROOD_AGENT_LEAVE_DECIDE_LEAVE_STATE_H
 
-#include <stdbool.h>
-
 /* A leave never returns to an earlier state. */
 enum leave_state {
     LEAVE_STAYING,

@@ -5,7 +5,6 @@
 #include "agent/helpers/warden/protocol.h"
 #include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* How a process ended. */

@@ -3,8 +3,6 @@
 #ifndef BROOD_AGENT_LIFE_DECIDE_MANAGER_LIFE_H
 #define BROOD_AGENT_LIFE_DECIDE_MANAGER_LIFE_H
 
-#include <stdbool.h>
-
 enum child_state {
     CHILD_NEW,      /* just created; the first event sets the state */
     CHILD_RECALLED, /* known from the disk; the warden has not yet reported whether it lives */

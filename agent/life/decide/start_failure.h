@@ -4,7 +4,6 @@
 
 #include "agent/helpers/warden/protocol.h"
 #include "lib/model/schema/status.pb-c.h"
-#include <stdbool.h>
 
 #define START_FAILURE_REASON_SIZE 448
 

@@ -3,7 +3,6 @@
 #ifndef BROOD_AGENT_LOGS_DECIDE_ERROR_LINE_H
 #define BROOD_AGENT_LOGS_DECIDE_ERROR_LINE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #define ERROR_LINE_BYTES 256 /* longer lines are cut */

@@ -10,7 +10,6 @@
 #define BROOD_AGENT_LOGS_DECIDE_LOG_LINE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

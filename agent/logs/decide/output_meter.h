@@ -4,7 +4,6 @@
 #ifndef BROOD_AGENT_LOGS_DECIDE_OUTPUT_METER_H
 #define BROOD_AGENT_LOGS_DECIDE_OUTPUT_METER_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -7,7 +7,6 @@
 
 #include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 
 struct secret_mask;
 /* For one stream; it copies the values. NULL if there is nothing to mask, or `spec` is NULL. */

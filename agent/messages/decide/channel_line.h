@@ -10,7 +10,6 @@
 #include "lib/model/json/json_text.h"
 #include "lib/model/limits.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define CHANNEL_LINE_BYTES (384u * 1024) /* without the newline */

@@ -9,7 +9,6 @@
 
 #include "lib/base/resources.h"
 #include "lib/model/schema/agent.pb-c.h"
-#include <stdbool.h>
 
 #define COPY_STATE(name) BROOD__COPY_RECORD__STATE__##name
 

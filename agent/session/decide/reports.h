@@ -5,7 +5,6 @@
 #define BROOD_AGENT_SESSION_DECIDE_REPORTS_H
 
 #include "lib/model/schema/status.pb-c.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 struct reports;

@@ -7,7 +7,6 @@
 #define BROOD_AGENT_SLEEP_DECIDE_USE_ORDER_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* One search gives up on a list after this many workers that cannot give way. They move to its end,

@@ -10,7 +10,7 @@
 #define SET_IF_KNOWN(message, field, value, divisor)                                               \
     do {                                                                                           \
         if ((value) != USAGE_UNKNOWN)                                                              \
-            MESSAGE_SET(message, field, (__typeof__((message)->field))((value) / (divisor)));      \
+            MESSAGE_SET(message, field, (typeof((message)->field))((value) / (divisor)));          \
     } while (0)
 
 /* Small, because every child has USAGE_HISTORY_POINTS of them. */

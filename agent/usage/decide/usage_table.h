@@ -6,7 +6,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/schema/api.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 
 #define USAGE_PERIOD_MS 5000
 #define USAGE_HISTORY_POINTS 60

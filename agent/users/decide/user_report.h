@@ -4,7 +4,6 @@
 
 #include "lib/model/schema/status.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 
 /* Completes `report`, a shallow copy of a child's status. Names the user in each failure that may
  * be due to a lack of permission. Omits `user` if the servers can derive it from `spec` or from the

@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_FILES_DESCRIPTOR_PASSING_H
 #define BROOD_BASE_FILES_DESCRIPTOR_PASSING_H
 
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* These return a new socket with the address `directory`/`name`, whose path may have any length.

@@ -3,7 +3,6 @@
 #define BROOD_BASE_FILES_DIRECTORY_FILES_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Declares `const char *name` for each entry of a GDir. A directory that could not be opened (NULL)
  * counts as empty. */

@@ -6,8 +6,6 @@
 #ifndef BROOD_BASE_FILES_DIRECTORY_MARK_H
 #define BROOD_BASE_FILES_DIRECTORY_MARK_H
 
-#include <stdbool.h>
-
 /* Marks the open directory, and returns the mark, for g_free. An existing mark is kept, because
  * children may share the directory. It is flushed, so that it survives a power failure. */
 char *directory_make_mark(int directory);

@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_FILES_DISK_SPACE_H
 #define BROOD_BASE_FILES_DISK_SPACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/statvfs.h>
 

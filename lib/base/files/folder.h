@@ -3,7 +3,6 @@
 #define BROOD_BASE_FILES_FOLDER_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Follows no symbolic link, even if another user changes the directory meanwhile, and fails at a
  * mount point. Also returns true if `path` does not exist. */

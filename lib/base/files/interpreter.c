@@ -2,7 +2,6 @@
 #include "lib/base/files/autoclose.h"
 #include <fcntl.h>
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>

@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_FILES_MEMORY_FILE_H
 #define BROOD_BASE_FILES_MEMORY_FILE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Creates a file with the given content; `name` is only shown in /proc. Returns a close-on-exec

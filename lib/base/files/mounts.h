@@ -3,8 +3,6 @@
 #ifndef BROOD_BASE_FILES_MOUNTS_H
 #define BROOD_BASE_FILES_MOUNTS_H
 
-#include <stdbool.h>
-
 /* Whether it is a network or cluster file system. FUSE counts as one, because GlusterFS, sshfs and
  * the clients of object stores use it. False after an error. */
 bool mount_is_remote(int file);

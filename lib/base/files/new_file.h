@@ -4,7 +4,6 @@
 #define BROOD_BASE_FILES_NEW_FILE_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 struct new_file;

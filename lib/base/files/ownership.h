@@ -12,7 +12,6 @@
 #ifndef BROOD_BASE_FILES_OWNERSHIP_H
 #define BROOD_BASE_FILES_OWNERSHIP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct ownership {

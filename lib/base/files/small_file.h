@@ -3,7 +3,6 @@
 #define BROOD_BASE_FILES_SMALL_FILE_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 /* Returns the file's text without surrounding white space; the caller frees it. NULL with an
  * error. */

@@ -8,7 +8,6 @@
 #ifndef BROOD_BASE_FILES_TENANCY_H
 #define BROOD_BASE_FILES_TENANCY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Gives `path`, which is relative to the open directory `at` or AT_FDCWD, to `tenant`. Another

@@ -7,7 +7,6 @@
 #ifndef BROOD_BASE_LOG_LOG_FORMAT_H
 #define BROOD_BASE_LOG_LOG_FORMAT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

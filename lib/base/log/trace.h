@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_LOG_TRACE_H
 #define BROOD_BASE_LOG_TRACE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Each topic has its own ring, so that a thousand children that move do not push out the lease or

@@ -3,7 +3,6 @@
 #define BROOD_BASE_PROC_HELPER_USER_H
 
 #include <grp.h>
-#include <stdbool.h>
 #include <unistd.h>
 
 #define NOBODY_UID 65534

@@ -14,7 +14,7 @@
 static void each_entry(int at, unsigned char type,
                        bool (*visit)(int at, const char *name, void *data), void *data)
 {
-    char buffer[4096] __attribute__((aligned(8)));
+    alignas(8) char buffer[4096];
     ssize_t size;
     while ((size = getdents64(at, buffer, sizeof buffer)) > 0) {
         for (ssize_t i = 0; i < size;) {

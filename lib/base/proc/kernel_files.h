@@ -2,7 +2,6 @@
 #ifndef BROOD_BASE_PROC_KERNEL_FILES_H
 #define BROOD_BASE_PROC_KERNEL_FILES_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Removes `top`, if it exists, and all directories below it. False with errno if one has

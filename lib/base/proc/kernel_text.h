@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_PROC_KERNEL_TEXT_H
 #define BROOD_BASE_PROC_KERNEL_TEXT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -3,7 +3,6 @@
 #define BROOD_BASE_PROC_OWN_CGROUP_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 

@@ -1,8 +1,6 @@
 #include "lib/base/threads/background.h"
 #include "lib/base/lock_scope.h"
 
-#include <stdbool.h>
-
 sigset_t background_block_signals(void)
 {
     /* If one of these is blocked, the kernel skips the handler that flushes the log. */

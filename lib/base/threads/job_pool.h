@@ -6,7 +6,6 @@
 #ifndef BROOD_BASE_THREADS_JOB_POOL_H
 #define BROOD_BASE_THREADS_JOB_POOL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <uv.h>
 

@@ -3,7 +3,6 @@
 #ifndef BROOD_BASE_THREADS_WAITS_H
 #define BROOD_BASE_THREADS_WAITS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -9,7 +9,7 @@
 #include <nettle/eddsa.h>
 #include <string.h>
 
-G_STATIC_ASSERT(CHILD_TOKEN_KEY_BYTES == ED25519_KEY_SIZE);
+static_assert(CHILD_TOKEN_KEY_BYTES == ED25519_KEY_SIZE);
 
 static void add_rule(Brood__Token *token, Brood__Rule__Right right, const char *scope)
 {

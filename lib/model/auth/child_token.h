@@ -8,7 +8,6 @@
 
 #include "lib/model/json/json_path.h"
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 
 #define CHILD_TOKEN_PREFIX "child/"
 #define CHILD_TOKEN_KEY_BYTES 32

@@ -8,7 +8,6 @@
 #ifndef BROOD_MODEL_AUTH_PROXY_TICKET_H
 #define BROOD_MODEL_AUTH_PROXY_TICKET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #define PROXY_SCOPE_ALL "*"

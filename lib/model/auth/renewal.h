@@ -3,7 +3,6 @@
 #ifndef BROOD_MODEL_AUTH_RENEWAL_H
 #define BROOD_MODEL_AUTH_RENEWAL_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The dates in a certificate. It was issued LIMIT_BACKDATED_MS after `from_s`, and its lifetime

@@ -7,7 +7,6 @@
 #define BROOD_MODEL_AUTH_SECRETS_H
 
 #include "lib/model/schema/storage.pb-c.h"
-#include <stdbool.h>
 
 #define SECRET_TAG_BYTES 16 /* what sealing adds to a value */
 

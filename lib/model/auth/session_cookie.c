@@ -2,7 +2,6 @@
 
 #include <glib.h>
 #include <gnutls/crypto.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define TAG_BYTES 16

@@ -5,7 +5,6 @@
 
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_path.h"
-#include <stdbool.h>
 #include <string.h>
 
 /* The largest whole number that every reader of JSON keeps exactly (2^53). */

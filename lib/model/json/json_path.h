@@ -4,7 +4,6 @@
 #define BROOD_MODEL_JSON_JSON_PATH_H
 
 #include "lib/model/fault.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 struct json_path {

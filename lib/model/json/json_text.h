@@ -5,7 +5,6 @@
 #define BROOD_MODEL_JSON_JSON_TEXT_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 struct json_text {

@@ -7,7 +7,6 @@
 
 #include <cjson/cJSON.h>
 #include <glib.h>
-#include <stdbool.h>
 
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(cJSON, cJSON_Delete)
 

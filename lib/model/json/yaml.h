@@ -7,7 +7,6 @@
 
 #include <cjson/cJSON.h>
 #include <glib.h>
-#include <stdbool.h>
 #include <stddef.h>
 
 /* The documents of a stream, as a JSON array (empty documents are left out). NULL with an error

@@ -1,6 +1,5 @@
 #include "lib/model/manifest/foreign_fields.h"
 #include <glib.h>
-#include <stdbool.h>
 
 #define SPEC "ChildSpec"
 #define CHECK "Ready Health"

@@ -3,7 +3,6 @@
 #ifndef BROOD_MODEL_MANIFEST_KEY_FILES_H
 #define BROOD_MODEL_MANIFEST_KEY_FILES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* In an agent's data directory: the inventory of the declared directories that belong to one key.

@@ -7,7 +7,6 @@
 
 #include "lib/model/fault.h"
 #include "lib/model/schema/spec.pb-c.h"
-#include <stdbool.h>
 
 /* Checks that a process may be started for the key. If the spec expands ${BROOD_KEY}, the key must
  * be one path segment, because brood cannot tell which arguments and variables are paths. */

@@ -9,7 +9,6 @@
 #include "lib/model/fault.h"
 #include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 /* In the place of a count: one replica on each node that meets placement.require. */

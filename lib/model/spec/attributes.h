@@ -2,7 +2,6 @@
 #ifndef BROOD_MODEL_SPEC_ATTRIBUTES_H
 #define BROOD_MODEL_SPEC_ATTRIBUTES_H
 
-#include <stdbool.h>
 #include <sys/resource.h>
 
 /* The number of a capability such as "CAP_NET_RAW", or -1. */

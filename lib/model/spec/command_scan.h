@@ -5,7 +5,6 @@
 #define BROOD_MODEL_SPEC_COMMAND_SCAN_H
 
 #include <glib.h>
-#include <stdbool.h>
 
 #define IS_AMONG(word, ...) g_strv_contains((const char *const[]){__VA_ARGS__, NULL}, word)
 

@@ -5,7 +5,7 @@
 #include <glib.h>
 #include <string.h>
 
-G_STATIC_ASSERT(DATA_MARKS_MAX > LIMIT_PROCESS_ITEMS);
+static_assert(DATA_MARKS_MAX > LIMIT_PROCESS_ITEMS);
 
 bool data_marks_are_valid(Brood__DataMark *const *marks, size_t count)
 {

@@ -3,7 +3,6 @@
 #define BROOD_MODEL_SPEC_DATA_MARKS_H
 
 #include "lib/model/schema/status.pb-c.h"
-#include <stdbool.h>
 
 /* In one list: all directories of a spec, BROOD_DATA_DIR, and some former paths. They take up to
  * half of the datagram of a runner's report. */

@@ -1,6 +1,5 @@
 #include "lib/model/spec/line_diff.h"
 #include <glib.h>
-#include <stdbool.h>
 #include <string.h>
 
 #define LINES_MAX 10000

@@ -9,8 +9,6 @@
 #ifndef BROOD_MODEL_SPEC_PATTERN_H
 #define BROOD_MODEL_SPEC_PATTERN_H
 
-#include <stdbool.h>
-
 /* Returns NULL if the pattern is valid, and otherwise the reason as a static string. */
 const char *pattern_check(const char *pattern);
 

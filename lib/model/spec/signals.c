@@ -1,7 +1,6 @@
 #include "lib/model/spec/signals.h"
 #include <glib.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <string.h>
 
 static const char *const names[] = {

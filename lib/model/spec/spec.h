@@ -5,7 +5,6 @@
 
 #include "lib/model/fault.h"
 #include "lib/model/schema/api.pb-c.h"
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>

@@ -3,7 +3,6 @@
 #define BROOD_MODEL_SPEC_SPEC_CHECKS_H
 
 #include "lib/model/schema/spec.pb-c.h"
-#include <stdbool.h>
 
 enum spec_check { SPEC_CHECK_NONE, SPEC_CHECK_READY, SPEC_CHECK_HEALTH };
 

@@ -5,7 +5,6 @@
 
 #include "lib/model/schema/spec.pb-c.h"
 #include <cjson/cJSON.h>
-#include <stdbool.h>
 
 /* The names of the top-level fields in which two canonical specs differ, in the schema's order: a
  * NULL-terminated vector for g_strfreev. */

@@ -1,6 +1,5 @@
 #include "lib/model/spec/variables.h"
 #include "lib/model/limits.h"
-#include <stdbool.h>
 #include <string.h>
 
 #define BLANKS " \t"

@@ -2,7 +2,7 @@
 test_helpers += tests/system/e2e/witness
 tests_system_e2e_witness_SOURCES = tests/system/e2e/witness.c
 # Never with sanitizers: hundreds of it run at once, and it gets no environment of theirs.
-tests_system_e2e_witness_CFLAGS = -std=gnu11 $(WARNING_FLAGS)
+tests_system_e2e_witness_CFLAGS = -std=gnu23 $(WARNING_FLAGS)
 tests_system_e2e_witness_LDFLAGS =
 
 test_helpers += tests/system/e2e/counter

@@ -4,7 +4,6 @@ messages, and crash on request."""
 
 import json
 import os
-import shutil
 import signal
 import socket
 import subprocess
@@ -12,7 +11,7 @@ import tempfile
 
 import pytest
 
-from tests.lib.harness import ROOT
+from tests.lib.harness import NODE_RELEASE, ROOT, has_recent_node
 
 EXAMPLES = os.path.join(ROOT, "examples")
 PATIENCE_S = 30
@@ -89,8 +88,8 @@ class Worker:
 
 @pytest.mark.parametrize("language", COMMANDS)
 def test_the_example_worker_follows_the_channel_protocol(options, language):
-    if language == "Node.js" and shutil.which("node") is None:
-        pytest.skip("node is not installed")
+    if language == "Node.js" and not has_recent_node():
+        pytest.skip(f"needs Node.js {NODE_RELEASE}")
     os.chdir(options.build)
     command = COMMANDS[language]
     with Worker(command) as first:

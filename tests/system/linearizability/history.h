@@ -23,7 +23,6 @@
 #define BROOD_TESTS_SYSTEM_LINEARIZABILITY_HISTORY_H
 
 #include <glib.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define NEVER UINT64_MAX /* of `returned_us` */

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-G_STATIC_ASSERT(sizeof(struct name_state) == 5 * 8 + 4 + 4);
+static_assert(sizeof(struct name_state) == 5 * 8 + 4 + 4);
 
 struct name_state name_state_absent(bool unplaced)
 {

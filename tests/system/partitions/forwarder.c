@@ -15,7 +15,6 @@
 #include <net/if.h>
 #include <netinet/ip.h>
 #include <poll.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

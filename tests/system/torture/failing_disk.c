@@ -14,7 +14,6 @@
 #include <limits.h>
 #include <linux/aio_abi.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -2,7 +2,6 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/json/yaml.h"
 #include "tests/unit/cli/suites.h"
-#include <stdbool.h>
 #include <string.h>
 
 static void expect_yaml(const char *yaml, const char *json)

@@ -4,7 +4,6 @@
 #define BROOD_TESTS_BOOTSTRAP_RIG_H
 
 #include "controlplane/decide/bootstrap.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SERVERS_MAX 8

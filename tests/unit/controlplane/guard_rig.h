@@ -10,7 +10,6 @@
 
 #include <check.h>
 #include <raft/fixture.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #define SERVERS_MAX 5

@@ -4,7 +4,6 @@
 #include <check.h>
 #include <errno.h>
 #include <linux/aio_abi.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <time.h>

@@ -2,7 +2,6 @@
 #include "controlplane/decide/clock_rate.h"
 #include <check.h>
 #include <glib.h>
-#include <stdbool.h>
 #include <stdlib.h>
 
 static struct clock_rate rate;

@@ -4,7 +4,6 @@
 #define BROOD_TESTS_UNIT_HTTP_API_FIXTURE_H
 
 #include <cjson/cJSON.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -5,7 +5,6 @@
 #define BROOD_AGENT_HELPERS_WARDEN_KERNEL_CGROUP_H
 
 #include "agent/helpers/warden/process_table.h"
-#include <stdbool.h>
 #include <stddef.h>
 
 /* Called at least once a second during the wait for a former warden's processes, and when they have

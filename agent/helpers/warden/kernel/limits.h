@@ -5,7 +5,6 @@
 
 #include "agent/helpers/warden/process_table.h"
 #include "agent/helpers/warden/protocol.h"
-#include <stdbool.h>
 
 /* Detects the mechanisms, after cgroup_open, and limits the memory of all children together
  * (node_memory.h). `id` names the v1 directories, which are cleared. */

@@ -1,7 +1,6 @@
 #include "agent/helpers/warden/kernel/notify_bind.h"
 #include "lib/base/files/autoclose.h"
 #include <errno.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>

@@ -11,7 +11,6 @@
 #include <linux/sched.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -28,7 +27,7 @@
 #define CLOSE_RANGE_UNSHARE (1U << 1)
 #endif
 
-_Static_assert(WARDEN_CHANNEL_FD == STDERR_FILENO + 1, "the outcome pipe comes right after it");
+static_assert(WARDEN_CHANNEL_FD == STDERR_FILENO + 1, "the outcome pipe comes right after it");
 
 /* ---------------------------------------------------------------- clone */
 
@@ -260,7 +259,7 @@ static bool set_descriptors(const struct spawn *spawn, int *outcome)
     return syscall(SYS_close_range, place + 1, ~0U, 0) == 0;
 }
 
-_Noreturn void spawn_run(const struct spawn *spawn)
+[[noreturn]] void spawn_run(const struct spawn *spawn)
 {
     struct spawn_outcome failure = {.step = WARDEN_STEP_CLONE};
     int outcome = spawn->outcome;

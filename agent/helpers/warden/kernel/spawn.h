@@ -37,7 +37,7 @@ void spawn_enter_cgroup_late(void);
  * be used. -1 with errno. */
 pid_t spawn_clone(int cgroup, bool *shared);
 /* Only in the new process: becomes the child, or reports why not and exits. */
-_Noreturn void spawn_run(const struct spawn *spawn);
+[[noreturn]] void spawn_run(const struct spawn *spawn);
 
 /* Sets umask, file limit, priorities, user, directory and signal mask, and makes the process die
  * with `parent`. False with errno and the failed `step`. */

@@ -5,7 +5,6 @@
 
 #include "agent/checks/checks.h"
 #include "tests/lib/timeout.h"
-#include <stdbool.h>
 #include <stdint.h>
 
 extern uv_loop_t loop;

@@ -279,7 +279,7 @@ static void ignore_line(const char *domain, GLogLevelFlags level, const char *li
 
 START_TEST(malformed_messages_are_dropped_without_leaking_descriptors)
 {
-    static char bytes[8192] __attribute__((aligned(8)));
+    static alignas(8) char bytes[8192];
     struct warden_header header;
     int descriptor = open("/dev/null", O_RDONLY | O_CLOEXEC);
     g_log_set_default_handler(ignore_line, NULL);
@@ -329,7 +329,7 @@ static const struct launch_request example = {
 
 START_TEST(encoded_requests_pass_the_validation_of_the_warden)
 {
-    static char bytes[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
+    static alignas(8) char bytes[WARDEN_MESSAGE_SIZE_MAX];
     static struct request_strings strings;
     ck_assert(warden_link_start(test.link, &example, NULL));
     ssize_t size = recv(test.warden, bytes, sizeof bytes, 0);
@@ -419,7 +419,7 @@ END_TEST
  */
 START_TEST(a_lease_does_not_wait_for_a_thousand_starts)
 {
-    static char bytes[WARDEN_MESSAGE_SIZE_MAX] __attribute__((aligned(8)));
+    static alignas(8) char bytes[WARDEN_MESSAGE_SIZE_MAX];
     unsigned before = 0, after = 0;
     for (int i = 0; i < 1000; i++)
         ck_assert(warden_link_start(test.link, &example, NULL));

@@ -3,7 +3,6 @@
 #include "tests/unit/lib/base/suites.h"
 #include <glib.h>
 #include <malloc.h>
-#include <stdbool.h>
 #include <sys/mman.h>
 #include <unistd.h>
 

@@ -3,7 +3,6 @@
 #include <glib.h>
 #include <microhttpd.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <string.h>
 
 static struct MHD_Daemon *server;

@@ -152,7 +152,7 @@ static _Atomic bool lookup_takes_signals;
 int getaddrinfo(const char *name, const char *service, const struct addrinfo *hints,
                 struct addrinfo **found)
 {
-    __typeof__(getaddrinfo) *real = __extension__(__typeof__(real)) dlsym(RTLD_NEXT, "getaddrinfo");
+    typeof(getaddrinfo) *real = __extension__(typeof(real)) dlsym(RTLD_NEXT, "getaddrinfo");
     if (g_strcmp0(name, "peer.test") != 0) return real(name, service, hints, found);
     sigset_t blocked;
     pthread_sigmask(SIG_SETMASK, NULL, &blocked);

@@ -15,7 +15,7 @@ START_TEST(allocations_are_aligned_and_do_not_overlap)
     arena_begin(&arena);
     for (size_t i = 0; i < 400; i++) {
         pieces[i] = take(&arena, i * 7 % 900 + 1);
-        ck_assert_uint_eq((uintptr_t)pieces[i] % _Alignof(max_align_t), 0);
+        ck_assert_uint_eq((uintptr_t)pieces[i] % alignof(max_align_t), 0);
         memset(pieces[i], (int)(i % 251), i * 7 % 900 + 1);
     }
     for (size_t i = 0; i < 400; i++) {
