@@ -29,7 +29,8 @@ char *advice_text(enum advice_code code, const char *first, const char *second)
     for (const char *mark = strchr(rest, '{'); mark != NULL; mark = strchr(rest, '{')) {
         g_string_append_len(text, rest, mark - rest);
         const char *subject = mark[1] == '1' ? first : second;
-        if (strchr(subject, '/') != NULL) g_string_append(text, advice_word(subject).text);
+        if (strchr(subject, '/') != NULL)
+            g_string_append_printf(text, "%s", advice_word(subject).text);
         else g_string_append(text, subject);
         rest = mark + strlen("{1}");
     }

@@ -18,7 +18,9 @@
 /* With its zero. It leaves room for the epoch and the other parts of a cgroup's name. */
 #define FILE_NAME_SIZE (LIMIT_ON_DEMAND_NAME_SIZE + sizeof FILE_NAME_MARK + FILE_NAME_KEY_SIZE + 1)
 
-/* Passed by value, so that `file_name_of(name).text` lasts until the end of the statement. */
+/* Passed by value, so that `file_name_of(name).text` lasts until the end of the statement.
+ * That is too short for a macro that keeps its argument, as g_string_append does since GLib 2.76.
+ */
 struct file_name {
     char text[FILE_NAME_SIZE];
 };

@@ -96,10 +96,10 @@ void fuzz_seed(GPtrArray *corpus)
         {.type = ENTRY_FIFO, .path = "p"},
         {.type = ENTRY_REMOVED, .path = "r"},
     };
-    static const char *const documents[] = {"{}", "{\"state\": null, \"alarm_at\": null}",
-                                            "[{\"state\": 1}, {\"state\": 2}]",
-                                            "{\"state\": {\"state\": [1e999, \"\\u0000 \\\"\"]},\n "
-                                            "\"alarm_at\": \"9999-12-31T23:59:59.999Z\"}"};
+    static const char *const documents[] = {
+        "{}", "{\"state\": null, \"alarm_at\": null}", "[{\"state\": 1}, {\"state\": 2}]",
+        ("{\"state\": {\"state\": [1e999, \"\\u0000 \\\"\"]},\n "
+         "\"alarm_at\": \"9999-12-31T23:59:59.999Z\"}")};
     for (size_t i = 0; i < G_N_ELEMENTS(documents); i++)
         g_ptr_array_add(corpus, g_bytes_new_static(documents[i], strlen(documents[i])));
     GByteArray *stream = g_byte_array_new();

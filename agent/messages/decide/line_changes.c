@@ -41,7 +41,7 @@ char *line_changes_read_name(const struct channel_line *line, const char *member
     struct fault fault;
     g_autoptr(cJSON) parsed = json_parse(text.text, text.size, &fault);
     if (parsed == NULL || strlen(parsed->valuestring) > INBOX_NAME_BYTES)
-        return g_strdup((char[]){INVALID_CHARACTER, '\0'});
+        return g_strnfill(1, INVALID_CHARACTER);
     char *name = g_strdup(parsed->valuestring);
     for (char *at = name; *at != '\0'; at++)
         if (g_ascii_iscntrl(*at)) *at = INVALID_CHARACTER;

@@ -183,7 +183,7 @@ static void append_value(GString *result, const char *variable)
 {
     const char *value = strchr(variable, '=') + 1;
     if (g_str_has_prefix(variable, "BROOD_NAME="))
-        g_string_append(result, file_name_of(value).text);
+        g_string_append_printf(result, "%s", file_name_of(value).text);
     else g_string_append(result, value);
 }
 

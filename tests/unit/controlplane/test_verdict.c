@@ -235,7 +235,7 @@ START_TEST(a_drain_fails_if_a_sleeping_key_cannot_wake_elsewhere)
     DO(register_node("n2", "n2", "boot"));
     g_autofree char *manifest = g_strdup_printf(
         "{'children':[{'name':'room','count':'on_demand','command':['1'],%s}]}", ties[_i]);
-    DO(apply_manifest(manifest));
+    DO(apply_manifest("%s", manifest));
     Brood__Command *wake = key_request("a", false);
     g_free(wake->key_request->service);
     wake->key_request->service = g_strdup("room");

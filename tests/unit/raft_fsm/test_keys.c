@@ -1028,7 +1028,7 @@ Suite *suite_keys(void)
     tcase_add_loop_test(tests, returning_to_a_release_from_before_a_removal_restores_the_state, 0,
                         2 * SHAPES);
     tcase_add_loop_test(tests, the_state_returns_with_the_name_however_that_was_removed, 0,
-                        SHAPES * DEPARTURES);
+                        (int)SHAPES * DEPARTURES);
     tcase_add_loop_test(
         tests, a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_has_served, 0,
         4 * SHAPES);

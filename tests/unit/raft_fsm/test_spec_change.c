@@ -388,7 +388,7 @@ Suite *suite_spec_change(void)
     TCase *tests = tcase_create("spec_change");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_loop_test(tests, a_plan_predicts_whether_a_change_restarts_the_process, 0,
-                        SITUATIONS * CHANGES);
+                        (int)SITUATIONS * CHANGES);
     tcase_add_test(tests, adding_apart_from_separates_children_as_far_as_nodes_allow);
     tcase_add_test(tests, a_label_change_marks_children_as_misplaced_without_a_stop);
     tcase_add_loop_test(tests, a_misplaced_child_moves_only_with_a_restart_or_another_placement, 0,

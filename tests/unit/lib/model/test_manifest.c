@@ -194,8 +194,9 @@ static void expect_harmless_file_name(const char *name)
 
 START_TEST(a_file_name_is_harmless_and_identifies_its_child)
 {
-    ck_assert_str_eq(file_name_of("web-1").text, "web-1");
-    ck_assert_str_eq(file_name_of("room/a@b.c").text, "room-KEY-a_40b.c");
+    struct file_name replica = file_name_of("web-1"), worker = file_name_of("room/a@b.c");
+    ck_assert_str_eq(replica.text, "web-1");
+    ck_assert_str_eq(worker.text, "room-KEY-a_40b.c");
     static const char *const parts[] = {"a", "K", "_", "/", "@", ".", "-KEY-", "_40", " ", "ä"};
     g_autofree char *longest = g_strnfill(LIMIT_ON_DEMAND_NAME_SIZE, 's');
     g_autoptr(GRand) random = g_rand_new_with_seed(1);
