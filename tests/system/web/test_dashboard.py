@@ -144,6 +144,7 @@ def view(pytestconfig, screenshots):
     cluster = DevCluster(pytestconfig.option, tempfile.mkdtemp(prefix="brood-"), free_port())
     with cluster.started_and_checked(), Browser() as browser:
         browser.size(1440, 900)
+        browser.open(cluster.url() + "/")
         yield View(Api(cluster.url()), browser, screenshots)
 
 
