@@ -295,10 +295,10 @@ static bool read_object(const struct object_name *name, struct summed_file *to, 
 {
     struct object *object = open_object(job, name, error);
     if (object == NULL) return false;
-    g_autofree char *piece = g_malloc(MIN(PIECE_BYTES, object->file->size));
+    g_autofree char *piece = g_malloc((size_t)MIN(PIECE_BYTES, object->file->size));
     bool good = true;
     for (uint64_t offset = 0; good && offset < object->file->size; offset += PIECE_BYTES) {
-        size_t size = MIN(PIECE_BYTES, object->file->size - offset);
+        size_t size = (size_t)MIN(PIECE_BYTES, object->file->size - offset);
         if (pread(object->file->descriptor, piece, size, (off_t)offset) != (ssize_t)size)
             good =
                 error_set(error, ERROR_FAILED, "cannot read object %s", object_text_of(name).text);

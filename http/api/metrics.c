@@ -20,6 +20,7 @@
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/workloads.h"
 #include "raft_fsm/views/application_views.h"
+#include <stdatomic.h>
 
 #include <string.h>
 
@@ -250,7 +251,8 @@ static uint64_t sum(const struct http_server *server, size_t offset)
     uint64_t total = 0;
     for (unsigned i = 0; i < server->thread_count; i++) {
         const char *counts = (const char *)&server->threads[i].counts;
-        total += __atomic_load_n((const uint64_t *)(counts + offset), __ATOMIC_RELAXED);
+        total +=
+            atomic_load_explicit((const _Atomic uint64_t *)(counts + offset), memory_order_relaxed);
     }
     return total;
 }

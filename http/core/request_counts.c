@@ -1,4 +1,5 @@
 #include "http/core/request_counts.h"
+#include <stdatomic.h>
 
 #include <glib.h>
 
@@ -6,9 +7,10 @@ const uint64_t request_bounds_us[DURATION_BUCKETS] = {50,   100,   250,   500,  
                                                       5000, 10000, 50000, 250000, 1000000, 5000000};
 
 /* The thread alone writes its counters; others may read at any time. */
-static void add(uint64_t *counter, uint64_t amount)
+static void add(_Atomic uint64_t *counter, uint64_t amount)
 {
-    __atomic_store_n(counter, *counter + amount, __ATOMIC_RELAXED);
+    uint64_t count = atomic_load_explicit(counter, memory_order_relaxed);
+    atomic_store_explicit(counter, count + amount, memory_order_relaxed);
 }
 
 void request_counts_add(struct request_counts *counts, const struct route_list *routes,
@@ -27,5 +29,5 @@ void request_counts_add(struct request_counts *counts, const struct route_list *
 
 void request_counts_set_waiting(struct request_counts *counts, uint64_t waiting)
 {
-    __atomic_store_n(&counts->waiting, waiting, __ATOMIC_RELAXED);
+    atomic_store_explicit(&counts->waiting, waiting, memory_order_relaxed);
 }

@@ -10,10 +10,10 @@
 extern const uint64_t request_bounds_us[DURATION_BUCKETS];
 
 struct request_counts {
-    uint64_t responses[ROUTES_MAX][6]; /* by route and by status class, 1xx … 5xx */
-    uint64_t durations[DURATION_BUCKETS + 1];
-    uint64_t duration_sum_us;
-    uint64_t waiting; /* requests that wait at this moment: blocking queries, operations, streams */
+    _Atomic uint64_t responses[ROUTES_MAX][6]; /* by route and by status class, 1xx … 5xx */
+    _Atomic uint64_t durations[DURATION_BUCKETS + 1];
+    _Atomic uint64_t duration_sum_us;
+    _Atomic uint64_t waiting; /* at this moment: blocking queries, operations, streams */
 };
 
 /* `route` NULL: none was found. A request that waited for an event or streamed has no duration

@@ -56,7 +56,7 @@ uint64_t saved_files_id(const struct saved_files *files)
 
 size_t saved_files_count(const struct saved_files *files)
 {
-    return version_head_of(files).count;
+    return (size_t)version_head_of(files).count;
 }
 
 GArray *saved_files_list(const struct saved_files *files)
@@ -92,7 +92,7 @@ char *saved_files_state(const struct saved_files *files, uint64_t number)
 
 size_t saved_files_state_bytes(const struct saved_files *files)
 {
-    return version_head_of(files).state_bytes;
+    return (size_t)version_head_of(files).state_bytes;
 }
 
 struct version_past saved_files_past(const struct saved_files *files)

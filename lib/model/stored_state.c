@@ -159,7 +159,7 @@ static struct merged_receipts merge_receipts(const struct stored_state *old,
         .archive = before.archive != NULL ? g_ref_string_acquire(before.archive) : NULL};
     uint64_t new_count = MAX(before.receipt_total, change->receipt_total) - before.receipt_total;
     if (receipts.second.count > new_count) /* an earlier attempt has stored the others */
-        receipt_lines_take(&receipts.second, receipts.second.count - new_count);
+        receipt_lines_take(&receipts.second, receipts.second.count - (size_t)new_count);
     apply_retention(&receipts, change->archive, retention);
     return receipts;
 }

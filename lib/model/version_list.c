@@ -341,7 +341,7 @@ static uint64_t get_id(struct reader *reader, uint64_t from)
 static size_t get_size(struct reader *reader)
 {
     uint64_t size = get_number(reader);
-    if (size <= (size_t)(reader->end - reader->at)) return size;
+    if (size <= (size_t)(reader->end - reader->at)) return (size_t)size;
     reader->is_malformed = true;
     return 0;
 }

@@ -155,8 +155,9 @@ static bool pass_document(struct tar_reader *reader, const struct entry *entry, 
     if (entry->size > sizeof document_bytes)
         return error_set(error, ERROR_TOO_LARGE, "'%s' has more than %zu bytes",
                          UNPACKER_DOCUMENT_NAME, sizeof document_bytes);
-    if (!tar_reader_read(reader, 0, document_bytes, entry->size, error)) return false;
-    if (!new_file_write_all(reader->document, document_bytes, entry->size))
+    size_t size = (size_t)entry->size;
+    if (!tar_reader_read(reader, 0, document_bytes, size, error)) return false;
+    if (!new_file_write_all(reader->document, document_bytes, size))
         return fail_errno(error, "write", UNPACKER_DOCUMENT_NAME);
     reader->document = -1;
     return true;
