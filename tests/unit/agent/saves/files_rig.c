@@ -153,8 +153,8 @@ static void store(const struct capture_object *object)
 {
     rig.object_bytes = object->spool->size;
     rig.size_bytes = object->size_bytes;
-    g_autofree char *bytes = g_malloc(rig.object_bytes);
-    ck_assert(file_spool_read(object->spool, 0, bytes, rig.object_bytes, NULL));
+    g_autofree char *bytes = g_malloc((size_t)rig.object_bytes);
+    ck_assert(file_spool_read(object->spool, 0, bytes, (size_t)rig.object_bytes, NULL));
     if (object->parent_id != 0) ck_assert_uint_eq(object->parent_id, rig.content_id);
     else rig.link_count = 0;
     rig.content_id++;
