@@ -188,6 +188,7 @@ void copy_job_upload(void *data)
         record_saved(job, NULL);
         return;
     }
+    if (copy_must_flush_capture(job->record)) copy_job_flush_directory(job, !job->is_final);
     const struct capture_options options = copy_job_options(job);
     struct capture_object object;
     if (!file_capture_finish(job->capture, &options, &object, &job->error)) return;

@@ -566,6 +566,8 @@ void copy_job_upload(void *data)
     Brood__CommitSave save = BROOD__COMMIT_SAVE__INIT;
     uint64_t object_id = 0;
     if (copies.current->stage == STEP_FIRST) {
+        if (copy_must_flush_capture(job->record))
+            directory_of(job)->flushed = directory_of(job)->contents;
         write_sometimes(directory_of(job), directory_of(job)->program);
         copy_record_doubt(job->record, job->record->copy->version);
         store_record(job);

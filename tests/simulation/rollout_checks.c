@@ -657,6 +657,15 @@ static bool is_listed_as_failed(const Brood__Rollout *head, const char *name)
     return false;
 }
 
+/* The same exception as for a displaced worker, whose failure the rollback clears as it ends. */
+static bool was_displaced_before_rollback(const struct state *state, const struct change *change,
+                                          const struct child_record *worker)
+{
+    const struct rollout *undone = state_rollout(state, change->rollout->undoes);
+    return undone != NULL && is_listed_as_failed(undone->head, worker->name) && worker->want_down &&
+           is_same_spec(worker->spec, revision_spec(change->to));
+}
+
 /* `release` is 0 if it is not known. */
 static void check_target(const struct state *state, const Brood__Rollout *head,
                          const struct change *change, unsigned release)
@@ -678,6 +687,7 @@ static void check_target(const struct state *state, const Brood__Rollout *head,
         world_fail("%s has ended well, and %s has %u replicas instead of %d", head->id,
                    service->name, replicas->len, service->wanted->count);
     EACH_POINTER (const struct child_record, replica, replicas) {
+        if (was_displaced_before_rollback(state, change, replica)) continue;
         bool is_excused =
             replica->is_worker && replica->want_down &&
             (is_not_awaited(state, head, replica) || is_listed_as_failed(head, replica->name)) &&

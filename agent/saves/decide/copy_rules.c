@@ -195,6 +195,11 @@ void copy_record_doubt(Brood__CopyRecord *record, const Brood__FilesVersion *new
     if (record->state == COPY_STATE(SAVED)) record->state = COPY_STATE(IN_USE);
 }
 
+bool copy_must_flush_capture(const Brood__CopyRecord *record)
+{
+    return record->state == COPY_STATE(IN_USE) && record->copy->error != NULL;
+}
+
 uint64_t copy_next_check_ms(uint64_t now_ms, uint64_t interval_ms, uint64_t age_ms,
                             bool has_version)
 {

@@ -76,6 +76,10 @@ void copy_record_saved(Brood__CopyRecord *record, const Brood__FilesVersion *ver
 /* The newest version is `newest`, or none if that is NULL, and the directory may differ from it. */
 void copy_record_doubt(Brood__CopyRecord *record, const Brood__FilesVersion *newest);
 
+/* Whether the directory must be flushed between a capture and its upload. An error binds the child
+ * to this copy even after a loss of power, and an upload can be committed without releasing it. */
+bool copy_must_flush_capture(const Brood__CopyRecord *record);
+
 /* When to look for changes next. Until there is a version, a child that has run for `age_ms` is
  * examined sooner. Times are rounded down, so that many children share a wake-up. */
 uint64_t copy_next_check_ms(uint64_t now_ms, uint64_t interval_ms, uint64_t age_ms,
