@@ -310,6 +310,7 @@ static void open_exposure(struct agent *agent)
 {
     struct exposure_options options = {.loop = &agent->loop,
                                        .manager = agent->manager,
+                                       .warden = &agent->warden,
                                        .requires_tickets = agent->options->tls != NULL,
                                        .data = agent,
                                        .used = record_use,
@@ -353,12 +354,19 @@ static void record_exceeded_limit(const char *name, const char *text, void *data
     exceeded_limits_record(agent->exceeded_limits, name, text);
 }
 
+static void make_room_for_check(const char *name, void *data)
+{
+    const struct agent *agent = data;
+    exposure_make_room(agent->exposure, name);
+}
+
 static void open_checks(struct agent *agent)
 {
     struct child_checks_hooks hooks = {.data = agent,
                                        .watched = watched_child,
                                        .feed = agent_feed,
                                        .leaves_port_open = leaves_port_open,
+                                       .probing = make_room_for_check,
                                        .exceeded_limit = record_exceeded_limit};
     agent->checks = child_checks_open(&agent->loop, &agent->warden, agent->launch, &hooks);
 }

@@ -6,6 +6,7 @@
 #include "lib/base/log/trace.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/isolation.h"
 #include <inttypes.h>
 
 #define STARTING_REPORT_MS 20
@@ -31,6 +32,17 @@ static void add_exceeded_limit(const struct agent *agent, Brood__ChildStatus *re
         return;
     report->reason = g_strdup_printf("%s; it has %s", report->reason, report->exceeded_limit);
     g_ptr_array_add(texts, report->reason);
+}
+
+/* The servers show and publish each port as one of the node's. `room` is for the report's list. */
+static void omit_private_port(Brood__ChildStatus *report, const Brood__ChildSpec *spec,
+                              Brood__PortEntry *room[static LIMIT_PORTS])
+{
+    size_t count = 0;
+    EACH_REPEATED (Brood__PortEntry, port, report, ports)
+        if (!spec_port_is_private(spec, port->key) && count < LIMIT_PORTS) room[count++] = port;
+    report->ports = room;
+    report->n_ports = count;
 }
 
 /* A start that has not reached the warden may still release its incarnation. Reporting that number
@@ -60,6 +72,8 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (assignment != NULL)
         user_report_fill(&reported, assignment->spec, launch_own_user(agent->launch),
                          launch_has_dynamic_user(agent->launch, assignment->spec), texts);
+    Brood__PortEntry *ports[LIMIT_PORTS];
+    if (assignment != NULL) omit_private_port(&reported, assignment->spec, ports);
     add_exceeded_limit(agent, &reported, texts);
     reports_put(agent->reports, &reported);
     states_review(agent->states, status->name);

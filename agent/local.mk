@@ -22,6 +22,7 @@ agent_libagent_a_SOURCES = \
 	agent/checks/decide/notify_message.c agent/checks/decide/notify_message.h \
 	agent/exec/exec_process.c agent/exec/exec_process.h \
 	agent/exec/exec_session.c agent/exec/exec_session.h \
+	agent/exposure/connect_service.c agent/exposure/connect_service.h \
 	agent/exposure/exposure.c agent/exposure/exposure.h \
 	agent/exposure/listener_store.c agent/exposure/listener_store.h \
 	agent/exposure/port_filter.c agent/exposure/port_filter.h \
@@ -101,6 +102,7 @@ agent_libagent_a_SOURCES = \
 	agent/messages/decide/mail.c agent/messages/decide/mail.h \
 	agent/messages/decide/open_calls.c agent/messages/decide/open_calls.h \
 	agent/messages/decide/state_writer.c agent/messages/decide/state_writer.h \
+	agent/processes/child_network.c agent/processes/child_network.h \
 	agent/processes/port_listener.c agent/processes/port_listener.h \
 	agent/processes/port_owner.c agent/processes/port_owner.h \
 	agent/processes/process_owner.c agent/processes/process_owner.h \

@@ -273,7 +273,9 @@ static char *find_taken_port(struct agent *agent, const struct warden_exited *me
     if (status == NULL || message->code == 0 || message->stopped ||
         session_date_ms(agent->session) >= status->started_at + TAKEN_PORT_MS)
         return NULL;
-    return launch_find_taken_port(agent->launch, status);
+    const Brood__Assignment *assignment = manager_assignment(agent->manager, status->name);
+    return assignment != NULL ? launch_find_taken_port(agent->launch, assignment->spec, status)
+                              : NULL;
 }
 
 /* A runner that outlives the program examines the directories itself. */

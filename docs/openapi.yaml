@@ -5667,7 +5667,7 @@ components:
       nullable: true
       additionalProperties: false
       properties:
-        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. For an isolated child, this port exists only inside its network: any number can be used, and 0 means 8080."}
         hosts: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "Further host names. In `*.DOMAIN`, the first label is the key."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`."}
         publish: {"type": "boolean", "x-default": false, "description": "Also opens the port at the node's address and publishes it for discovery, which bypasses any login."}
@@ -7480,7 +7480,7 @@ components:
       nullable: true
       required: ["port", "hosts", "timeout_ms", "publish"]
       properties:
-        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`."}
+        port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. For an isolated child, this port exists only inside its network: any number can be used, and 0 means 8080."}
         hosts: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "Further host names. In `*.DOMAIN`, the first label is the key."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`."}
         publish: {"type": "boolean", "description": "Also opens the port at the node's address and publishes it for discovery, which bypasses any login."}

@@ -7,6 +7,7 @@ proxy_libproxy_a_SOURCES = \
 	proxy/decide/shutdown_plan.c proxy/decide/shutdown_plan.h \
 	proxy/decide/traffic.c proxy/decide/traffic.h \
 	proxy/decide/tunnel_frame.c proxy/decide/tunnel_frame.h \
+	proxy/connector.c proxy/connector.h \
 	proxy/listening.c proxy/listening.h \
 	proxy/node_link.c proxy/node_link.h proxy/node_link_internal.h \
 	proxy/relay.c proxy/relay.h \

@@ -1,4 +1,5 @@
 #include "lib/base/each.h"
+#include "lib/base/files/descriptor_passing.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/proxy_ticket.h"
 #include "proxy/node_link_internal.h"
@@ -37,6 +38,18 @@ static void send_ticket(const struct node_link *link)
     if (link->state == LINK_OPEN) route_message_send(link->link, &message);
 }
 
+/* Unless one is unanswered. */
+static void send_ping(struct node_link *link)
+{
+    if (link->pong != link->ping) return;
+    link->ping += 1;
+    link->ping_ms = node_link_now_ms(link);
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(PING);
+    MESSAGE_SET(&message, number, link->ping);
+    route_message_send(link->link, &message);
+}
+
 /* ------------------------------------------------------------------ the connection */
 
 /* The tunnel stays open for the requests that use it, as direct connections do. */
@@ -46,6 +59,7 @@ static void disconnect(struct node_link *link, enum link_state next)
     if (was_open) link->restart_ms = node_link_now_ms(link) + RESTART_MS;
     link->state = next;
     g_clear_pointer(&link->link, call_link_close);
+    g_clear_pointer(&link->connector, connector_close);
     g_clear_pointer(&link->tunnel, tunnel_retire);
     processes_disconnect(link, was_open);
 }
@@ -93,11 +107,20 @@ static void prepare_dial(struct dial *dial, const struct node_link *link, const 
         .path = ROUTE_PATH, .protocol = protocol, .headers = dial->header, .is_taken_over = true};
 }
 
-/* The address is checked too, so that no other machine can direct requests to this one's ports. */
-static bool shares_loopback(const struct node_link *link, const char *network)
+/* The address is checked too, so that no other machine can direct requests to a socket on this one.
+ * Offers follow only after this, and so prove that the socket was still the agent's. */
+static bool attach(struct node_link *link, const char *agent_socket)
 {
-    return network != NULL && g_strcmp0(network, link->links->network) == 0 &&
-           call_link_is_local(link->link);
+    if (agent_socket[0] == '\0' || !call_link_is_local(link->link)) return false;
+    struct socket_name own;
+    int socket = descriptor_socket_dial(agent_socket, &own);
+    if (socket >= 0) link->connector = connector_open(link->links->loop, socket, on_broken, link);
+    if (link->connector == NULL) return false;
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(ATTACH);
+    message.socket = own.text;
+    route_message_send(link->link, &message);
+    return true;
 }
 
 static void take_hello(struct node_link *link, const Brood__RouteMessage *hello)
@@ -105,12 +128,13 @@ static void take_hello(struct node_link *link, const Brood__RouteMessage *hello)
     link->state = LINK_OPEN;
     link->pong = link->ping;
     link->due_ms = node_link_now_ms(link) + UNUSED_MS;
+    bool is_attached = attach(link, hello->socket);
     send_ticket(link);
     EACH_HASH_KEY (const char, name, link->watches) {
         const struct watch *watch = g_hash_table_lookup(link->watches, name);
         send_watch(link, name, watch->epoch);
     }
-    if (shares_loopback(link, hello->network)) {
+    if (is_attached) {
         on_working(link);
         return;
     }
@@ -118,6 +142,11 @@ static void take_hello(struct node_link *link, const Brood__RouteMessage *hello)
     prepare_dial(&dial, link, ROUTE_TUNNEL_PROTOCOL);
     const struct tunnel_hooks hooks = {.data = link, .opened = on_working, .broken = on_broken};
     link->tunnel = tunnel_dial_agent(link->links->loop, &dial.agent, &dial.upgrade, &hooks);
+}
+
+static void take_pong(struct node_link *link, uint64_t number)
+{
+    if (number == link->ping) link->pong = number;
 }
 
 static void on_received(const struct link_frame *frame, void *data)
@@ -128,6 +157,7 @@ static void on_received(const struct link_frame *frame, void *data)
         on_broken("it sent an invalid message", link);
     else if (call_link_is_congested(link->link)) on_broken("it does not read", link);
     else if (message->kind == ROUTE_MESSAGE(HELLO)) take_hello(link, message);
+    else if (message->kind == ROUTE_MESSAGE(PONG)) take_pong(link, message->number);
     else processes_take_message(link, message);
 }
 
@@ -155,7 +185,7 @@ static void tick_open(struct node_link *link)
     processes_tick(link);
     if (is_used(link)) link->due_ms = now_ms + UNUSED_MS;
     uint64_t ping_period_ms = g_hash_table_size(link->busy) > 0 ? BUSY_PING_MS : ROUTE_PING_MS;
-    if (now_ms >= link->ping_ms + ping_period_ms) node_link_send_ping(link);
+    if (now_ms >= link->ping_ms + ping_period_ms) send_ping(link);
     if (now_ms >= link->ping_ms + ROUTE_SILENCE_MS) on_broken("it does not respond", link);
     else if (now_ms >= link->due_ms) disconnect(link, LINK_UNUSED);
 }
@@ -256,7 +286,6 @@ struct node_link *node_link_new(const struct node_links *links, const Brood__Rou
                              .processes = g_hash_table_new(g_str_hash, g_str_equal),
                              .replaced = g_hash_table_new(NULL, NULL),
                              .busy = g_hash_table_new(NULL, NULL),
-                             .confirming = g_hash_table_new(NULL, NULL),
                              .failing = g_hash_table_new(NULL, NULL)};
     return g_memdup2(&link, sizeof link);
 }
@@ -282,7 +311,6 @@ void node_link_free(struct node_link *link)
     g_hash_table_unref(link->processes);
     g_hash_table_unref(link->replaced);
     g_hash_table_unref(link->busy);
-    g_hash_table_unref(link->confirming);
     g_hash_table_unref(link->failing);
     message_free(link->node);
     g_free(link->error);

@@ -13,7 +13,6 @@
 /* Shared by all links, which borrow it. */
 struct node_links {
     uv_loop_t *loop;
-    char *network; /* see route_network_id; may be NULL */
     void *data;
     /* `destination` is as in node_link_watch. A route that begins to stop is offered only once. */
     void (*offered)(struct route *route, const char *destination, void *data);

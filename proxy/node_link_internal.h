@@ -4,6 +4,7 @@
 #define BROOD_PROXY_NODE_LINK_INTERNAL_H
 
 #include "lib/httpd/route_message.h"
+#include "proxy/connector.h"
 #include "proxy/node_link.h"
 #include "proxy/tunnel.h"
 
@@ -20,11 +21,13 @@ struct node_link {
     const struct node_links *links;
     Brood__RouteNode *node;
     enum link_state state;
-    struct link *link;     /* from LINK_CONNECTING on */
-    struct tunnel *tunnel; /* while it is open, unless the node's ports are on this machine */
-    uint64_t due_ms;       /* when to connect, to give that up, or to close an unused link */
-    char *ticket, *scope;  /* NULL: none. `scope` is a GRefString */
-    uint64_t renew_ms;     /* when the ticket is due */
+    struct link *link; /* from LINK_CONNECTING on */
+    /* While it is open, it has one of these. */
+    struct connector *connector; /* the agent is on this machine */
+    struct tunnel *tunnel;
+    uint64_t due_ms;      /* when to connect, to give that up, or to close an unused link */
+    char *ticket, *scope; /* NULL: none. `scope` is a GRefString */
+    uint64_t renew_ms;    /* when the ticket is due */
 
     unsigned failures; /* since it last worked */
     uint64_t failing_since_ms;
@@ -38,10 +41,9 @@ struct node_link {
     GHashTable *watches;   /* name → struct watch */
     GHashTable *processes; /* name → struct process */
     /* Sets of struct process. */
-    GHashTable *replaced;   /* not in `processes` any more, but still in use */
-    GHashTable *busy;       /* the agent knows them to be in use */
-    GHashTable *confirming; /* they may have requests that wait for a PONG */
-    GHashTable *failing;    /* their last connection has failed */
+    GHashTable *replaced; /* not in `processes` any more, but still in use */
+    GHashTable *busy;     /* the agent knows them to be in use */
+    GHashTable *failing;  /* their last connection has failed */
 };
 
 struct watch {
@@ -55,9 +57,7 @@ static inline uint64_t node_link_now_ms(const struct node_link *link)
 }
 
 bool node_link_is_responsive(const struct node_link *link);
-/* Unless one is unanswered. */
-void node_link_send_ping(struct node_link *link);
-/* Handles a PONG, OFFER, WITHDRAW or SAVED. */
+/* Handles an OFFER, WITHDRAW, SAVED or MAKE_ROOM. */
 void processes_take_message(struct node_link *link, const Brood__RouteMessage *message);
 /* While the link is open. */
 void processes_tick(struct node_link *link);

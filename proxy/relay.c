@@ -8,12 +8,11 @@
 #include "lib/httpd/relay_protocol.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/isolation.h"
+#include "proxy/connector.h"
 #include "proxy/tunnel.h"
 #include <errno.h>
-#include <poll.h>
 #include <signal.h>
 #include <string.h>
-#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -24,8 +23,8 @@
 struct relay {
     uv_loop_t loop;
     uv_poll_t agent;
-    const struct relay_table *table;
-    GQueue proxies; /* struct proxy */
+    struct connector *connector; /* NULL: the agent has exited */
+    GQueue proxies;              /* struct proxy */
 };
 
 /* One tunnel, while the agent lives. */
@@ -38,20 +37,10 @@ struct proxy {
 
 /* A channel, and its connection to a program. */
 struct splice {
-    const struct relay *relay;
-    struct tunnel_target target;
     struct tcp_socket *channel, *program;
 };
 
 /* ------------------------------------------------------------------ connections */
-
-/* The table of an agent that has exited is out of date. */
-static bool is_offered(const struct relay *relay, const struct tunnel_target *target)
-{
-    struct pollfd agent = {.fd = RELAY_SOCKET_FD, .events = POLLRDHUP};
-    return target->pass != 0 && relay->table->ports[target->port].pass == target->pass &&
-           poll(&agent, 1, 0) == 0;
-}
 
 static void splice_close(struct splice *splice, int error)
 {
@@ -68,13 +57,11 @@ static void forward(struct tcp_socket *from, struct tcp_socket *to)
     if (from->has_ended && !from->has_failed) tcp_socket_shut_down(to);
 }
 
-/* Returns an errno, or 0. The offer is checked after the connection was made: if it is still valid,
- * the port has belonged to its process throughout. */
+/* Returns an errno, or 0. */
 static int finish_connecting(struct splice *splice)
 {
     const struct tcp_socket *program = splice->program;
     if (!program->is_connected && !program->has_failed && !program->has_timed_out) return 0;
-    if (!is_offered(splice->relay, &splice->target)) return ESTALE;
     if (!program->is_connected) return program->error != 0 ? program->error : ETIMEDOUT;
     tcp_socket_set_timeout(splice->program, 0);
     tunnel_accept(splice->channel);
@@ -95,21 +82,25 @@ static void advance(void *data)
     if (error != 0 || channel->has_failed) splice_close(splice, error);
 }
 
-static void on_requested(struct tcp_socket *channel, const struct tunnel_target *target, void *data)
+static void on_requested(struct tcp_socket *channel, uint64_t pass, void *data)
 {
     const struct proxy *proxy = data;
     struct relay *relay = proxy->relay;
-    if (!is_offered(relay, target)) {
+    if (relay->connector == NULL) {
         tunnel_refuse(channel, ESTALE);
         return;
     }
-    struct sockaddr_storage address = tcp_local_address(&relay->table->ports[target->port].address,
-                                                        target->port, target->prefers_ipv6);
     struct splice *splice = g_new(struct splice, 1);
-    *splice = (struct splice){relay, *target, channel,
-                              tcp_socket_connect(&relay->loop, &address, CONNECT_MS)};
+    *splice = (struct splice){channel, connector_connect(relay->connector, pass, CONNECT_MS)};
     channel->changed = splice->program->changed = advance;
     channel->data = splice->program->data = splice;
+}
+
+static void on_connector_broken(const char *reason, void *data)
+{
+    struct relay *relay = data;
+    (void)reason;
+    g_clear_pointer(&relay->connector, connector_close);
 }
 
 /* ------------------------------------------------------------------ tunnels */
@@ -187,12 +178,13 @@ static void drop_privileges(void)
 
 bool relay_run(GError **error)
 {
-    struct relay relay = {
-        .table = mmap(NULL, sizeof *relay.table, PROT_READ, MAP_SHARED, RELAY_TABLE_FD, 0)};
-    if (relay.table == MAP_FAILED || uv_loop_init(&relay.loop) != 0 ||
-        uv_poll_init(&relay.loop, &relay.agent, RELAY_SOCKET_FD) != 0)
+    struct relay relay = {};
+    if (uv_loop_init(&relay.loop) == 0 &&
+        uv_poll_init(&relay.loop, &relay.agent, RELAY_SOCKET_FD) == 0)
+        relay.connector =
+            connector_open(&relay.loop, RELAY_CONNECT_FD, on_connector_broken, &relay);
+    if (relay.connector == NULL)
         return error_set(error, ERROR_INVALID, "the relay must be started by an agent");
-    close(RELAY_TABLE_FD);
     drop_privileges();
     prctl(PR_SET_NAME, "brood-relay");
     /* A service manager may signal all processes at once, but the children's stops need it. */

@@ -1,8 +1,6 @@
-#include "lib/base/address.h"
 #include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "proxy/node_link_internal.h"
-#include "proxy/upstream_pool.h"
 #include <errno.h>
 
 #define FENCES_PER_EPOCH 65536
@@ -30,11 +28,8 @@ struct process {
     bool is_on_trial; /* no request gets a turn */
     uint64_t avoided_until_ms;
 
-    struct tunnel_target target;
-    struct in6_addr address; /* as in tcp_local_address */
-    bool has_connected;      /* so `target.prefers_ipv6` is right */
-    bool is_confirmed;       /* since the offer, so the agent knows that it may be in use */
-    int error;               /* while it is in link->failing: an errno */
+    uint64_t pass;
+    int error; /* while it is in link->failing: an errno */
     uint64_t failing_since_ms, failed_ms;
 
     GQueue requests; /* struct route_request, the oldest first */
@@ -44,7 +39,7 @@ struct process {
     bool holds_gate;  /* as far as the agent knows */
 
     /* Queues of struct route_request that wait. */
-    GQueue confirming; /* by ping */
+    GQueue connecting;
     GQueue awaiting_turn;
     GQueue saving;        /* for the unanswered SAVE */
     GQueue awaiting_save; /* for the next one */
@@ -233,7 +228,7 @@ void route_acquire(struct route *route, struct route_request *request)
     g_assert(!route->is_withdrawn && request->route == NULL);
     request->route = route;
     request->kind = USE_REQUEST;
-    request->may_repeat = false;
+    request->may_repeat = request->has_old_connection = false;
     request->acquired_ms = now_ms_of(process);
     request->use.data = request;
     g_queue_push_tail_link(&process->requests, &request->use);
@@ -269,18 +264,20 @@ bool node_link_is_responsive(const struct node_link *link)
     return link->pong == link->ping || node_link_now_ms(link) < link->ping_ms + UNRESPONSIVE_MS;
 }
 
-/* The relay checks the offer itself. */
-static bool needs_confirmation(const struct process *process)
+/* An agent that does not respond may only be stalled. Its processes are then still reached on the
+ * connections that exist. */
+static bool is_unreachable(const struct node_link *link)
 {
-    return process->link->tunnel == NULL || !process->is_confirmed;
+    return !node_link_is_responsive(link) && link->tunnel != NULL &&
+           tunnel_is_stalled(link->tunnel);
 }
 
 bool route_is_usable(const struct route *route)
 {
     const struct process *process = (const struct process *)route;
     if (now_ms_of(process) < process->avoided_until_ms) return false;
-    return node_link_is_responsive(process->link) || route->idle_connections.length > 0 ||
-           !needs_confirmation(process);
+    if (node_link_is_responsive(process->link)) return true;
+    return !upstream_pool_is_empty(&route->pool) && !is_unreachable(process->link);
 }
 
 /* The limit grows with the requests that the process has taken, so that a burst of long polls is
@@ -320,15 +317,40 @@ void route_end_turn(struct route_request *request)
 
 struct tcp_socket *route_connect(struct route_request *request, uint64_t timeout_ms)
 {
-    const struct process *process = process_of(request);
-    const struct tunnel_target *target = &process->target;
+    struct process *process = process_of(request);
     if (process->route.is_withdrawn) return NULL;
-    request->tried_ipv6 = target->prefers_ipv6;
-    if (process->link->tunnel != NULL)
-        return tunnel_connect(process->link->tunnel, target, timeout_ms);
-    struct sockaddr_storage address =
-        tcp_local_address(&process->address, target->port, target->prefers_ipv6);
-    return tcp_socket_connect(process->links->loop, &address, timeout_ms);
+    const struct node_link *link = process->link;
+    struct tcp_socket *upstream =
+        link->tunnel != NULL ? tunnel_connect(link->tunnel, process->pass, timeout_ms)
+                             : connector_connect(link->connector, process->pass, timeout_ms);
+    process->route.pool.last_serial += 1;
+    upstream->serial = process->route.pool.last_serial;
+    route_enqueue_wait(request, &process->connecting);
+    return upstream;
+}
+
+bool route_record_connection(struct route_request *request)
+{
+    struct process *process = process_of(request);
+    route_cancel_wait(request);
+    if (process->route.is_withdrawn) return false;
+    g_hash_table_remove(process->link->failing, process);
+    return true;
+}
+
+void route_make_room(struct route_request *request, const struct tcp_socket *upstream)
+{
+    struct process *process = process_of(request);
+    if (process->route.is_withdrawn) return;
+    upstream_pool_make_room(&process->route.pool, upstream->serial - 1);
+    send_name(process, ROUTE_MESSAGE(MAKE_ROOM));
+}
+
+static void take_call_for_room(struct node_link *link, const char *name)
+{
+    struct process *process = g_hash_table_lookup(link->processes, name);
+    if (process != NULL)
+        upstream_pool_make_room(&process->route.pool, process->route.pool.last_serial);
 }
 
 /* A process that is about to be withdrawn refuses connections too. */
@@ -345,22 +367,18 @@ static void mark_failing(struct process *process, int error)
     process->failed_ms = now_ms_of(process);
     process->error = error;
     if (has_lasting_failure(process) && may_log(process))
-        g_warning("cannot connect to a process name=%s node=%s port=%u: %s", process->route.name,
-                  process->link->node->name, process->target.port, g_strerror(error));
+        g_warning("cannot connect to a process name=%s node=%s: %s", process->route.name,
+                  process->link->node->name, g_strerror(error));
 }
 
 bool route_record_failure(struct route_request *request, int error)
 {
     struct process *process = process_of(request);
+    route_cancel_wait(request);
     if (process->route.is_withdrawn) return false;
-    bool may_have_other_family = !process->has_connected &&
-                                 IN6_IS_ADDR_UNSPECIFIED(&process->address) && error != ESTALE &&
-                                 (error == ECONNREFUSED || request->tried_ipv6);
-    if (may_have_other_family) process->target.prefers_ipv6 = !request->tried_ipv6;
-    if (may_have_other_family && !request->tried_ipv6) return false;
     process->avoided_until_ms = now_ms_of(process) + FAILURE_PAUSE_MS;
-    if (error == ESTALE) return false;
-    mark_failing(process, may_have_other_family ? ECONNREFUSED : error);
+    if (error == ESTALE || !node_link_is_responsive(process->link)) return false;
+    mark_failing(process, error);
     return true;
 }
 
@@ -375,65 +393,10 @@ char *processes_describe_failure(const struct node_link *link)
     EACH_HASH_KEY (const struct process, process, link->failing) {
         if (has_lasting_failure(process) &&
             node_link_now_ms(link) < process->failed_ms + FAILURE_KEPT_MS)
-            return g_strdup_printf("cannot connect to port %u of '%s': %s", process->target.port,
-                                   process->route.name, g_strerror(process->error));
+            return g_strdup_printf("cannot connect to '%s': %s", process->route.name,
+                                   g_strerror(process->error));
     }
     return NULL;
-}
-
-/* ------------------------------------------------------------------ confirmations */
-
-void node_link_send_ping(struct node_link *link)
-{
-    if (link->pong != link->ping) return;
-    link->ping += 1;
-    link->ping_ms = node_link_now_ms(link);
-    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
-    message.kind = ROUTE_MESSAGE(PING);
-    MESSAGE_SET(&message, number, link->ping);
-    route_message_send(link->link, &message);
-}
-
-/* Only a ping that is sent after the connection was made says anything about that connection. */
-void route_confirm(struct route_request *request)
-{
-    struct process *process = process_of(request);
-    if (process->route.is_withdrawn) {
-        finish(process, request, ROUTE_TRY_AGAIN, CAUSE_NONE);
-        return;
-    }
-    process->has_connected = true;
-    process->target.prefers_ipv6 = request->tried_ipv6;
-    g_hash_table_remove(process->link->failing, process);
-    if (!needs_confirmation(process)) {
-        finish(process, request, ROUTE_CONFIRMED, CAUSE_NONE);
-        return;
-    }
-    request->ping = process->link->ping + 1;
-    route_enqueue_wait(request, &process->confirming);
-    g_hash_table_add(process->link->confirming, process);
-    node_link_send_ping(process->link);
-}
-
-static gboolean confirm_process(void *key, void *value, void *data)
-{
-    struct process *process = key;
-    (void)value, (void)data;
-    while (!g_queue_is_empty(&process->confirming)) {
-        struct route_request *request = g_queue_peek_head(&process->confirming);
-        if (request->ping > process->link->pong) return false;
-        process->is_confirmed = true;
-        finish(process, request, ROUTE_CONFIRMED, CAUSE_NONE);
-    }
-    return true;
-}
-
-static void take_pong(struct node_link *link, uint64_t number)
-{
-    if (number != link->ping) return;
-    link->pong = number;
-    g_hash_table_foreach_remove(link->confirming, confirm_process, NULL);
-    if (g_hash_table_size(link->confirming) > 0) node_link_send_ping(link);
 }
 
 /* ------------------------------------------------------------------ saves */
@@ -504,12 +467,10 @@ static void withdraw(struct process *process)
 {
     if (process->route.is_withdrawn) return;
     process->route.is_withdrawn = true;
-    process->is_confirmed = false;
-    finish_all(process, &process->confirming, ROUTE_TRY_AGAIN, CAUSE_NONE);
+    finish_all(process, &process->connecting, ROUTE_TRY_AGAIN, CAUSE_NONE);
     grant_turns(process);
-    g_hash_table_remove(process->link->confirming, process);
     g_hash_table_remove(process->link->failing, process);
-    upstream_pool_clear(&process->route);
+    upstream_pool_clear(&process->route.pool);
     process->links->withdrawn(&process->route, process->destination, process->links->data);
     follow_use(process);
 }
@@ -546,6 +507,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     if (watch == NULL || offer->fence / FENCES_PER_EPOCH != watch->epoch) return;
     if (process != NULL && !process->route.is_withdrawn) {
         if (process->fence != offer->fence) return;
+        process->pass = offer->pass;
         process->is_on_trial = offer->on_trial;
         take_stop(process, offer->stopping);
         grant_turns(process);
@@ -553,9 +515,8 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     }
     if (process != NULL && process->fence != offer->fence) detach(g_steal_pointer(&process));
     if (process == NULL) process = process_add(link, offer, watch->destination);
-    process->target.pass = offer->pass;
-    process->target.port = (uint16_t)offer->port;
-    process->address = address_parse_mapped(offer->address);
+    process->pass = offer->pass;
+    process->route.pool.keeps_only_young = offer->is_published;
     process->drain_ms = offer->drain_ms;
     process->is_on_trial = offer->on_trial;
     process->route.is_withdrawn = false;
@@ -581,7 +542,7 @@ static void take_withdrawal(struct node_link *link, const char *name)
 
 void processes_take_message(struct node_link *link, const Brood__RouteMessage *message)
 {
-    if (message->kind == ROUTE_MESSAGE(PONG)) take_pong(link, message->number);
+    if (message->kind == ROUTE_MESSAGE(MAKE_ROOM)) take_call_for_room(link, message->name);
     else if (message->kind == ROUTE_MESSAGE(OFFER)) take_offer(link, message);
     else if (message->kind == ROUTE_MESSAGE(SAVED)) take_saved(link, message);
     else if (message->kind == ROUTE_MESSAGE(WITHDRAW)) take_withdrawal(link, message->name);
@@ -599,8 +560,19 @@ static void repeat_slow_requests(const struct process *process)
             finish(process, request, ROUTE_TRY_AGAIN, CAUSE_NONE);
 }
 
+/* Another process may be able to take the requests that depend on an agent that does not respond.
+ */
+static void divert_requests(struct process *process, bool is_node_unreachable)
+{
+    finish_all(process, &process->connecting, ROUTE_TRY_AGAIN, CAUSE_NONE);
+    EACH_LINKED (struct route_request, request, process->requests.head)
+        if (is_node_unreachable && request->has_old_connection)
+            finish(process, request, ROUTE_TRY_AGAIN, CAUSE_NONE);
+}
+
 void processes_tick(struct node_link *link)
 {
+    bool is_node_unreachable = is_unreachable(link);
     g_autoptr(GList) busy = g_hash_table_get_keys(link->busy);
     EACH_LINKED (struct process, process, busy) {
         if (process->route.is_withdrawn) {
@@ -609,13 +581,11 @@ void processes_tick(struct node_link *link)
             continue;
         }
         follow_stop(process);
+        if (!node_link_is_responsive(link)) divert_requests(process, is_node_unreachable);
         if (process->is_on_trial) grant_turns(process); /* its node may have become unresponsive */
         if (!is_used(process) && now_ms_of(process) >= process->used_ms + process->linger_ms)
             set_busy(process, false);
     }
-    if (node_link_is_responsive(link)) return;
-    EACH_HASH_KEY (struct process, process, link->confirming)
-        finish_all(process, &process->confirming, ROUTE_TRY_AGAIN, CAUSE_NONE);
 }
 
 bool processes_drop(struct node_link *link, const char *name)

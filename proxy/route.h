@@ -6,20 +6,19 @@
 
 #include "lib/model/limits.h"
 #include "proxy/decide/cause.h"
-#include "proxy/tcp_socket.h"
+#include "proxy/upstream_pool.h"
 
 /* It stays valid while it is used or not withdrawn. */
 struct route {
     char name[LIMIT_CHILD_NAME_SIZE + 1]; /* of the child */
-    bool is_withdrawn;       /* it gets no further requests, so its connections must not be kept */
-    bool is_stopping;        /* it should get requests only if no other process can take them */
-    bool is_durable;         /* its responses need route_await_save */
-    GQueue idle_connections; /* see upstream_pool.h */
+    bool is_withdrawn; /* it gets no further requests, so its connections must not be kept */
+    bool is_stopping;  /* it should get requests only if no other process can take them */
+    bool is_durable;   /* its responses need route_await_save */
+    struct upstream_pool pool;
 };
 
 enum route_outcome {
     ROUTE_MAY_CONNECT,
-    ROUTE_CONFIRMED,
     ROUTE_TRY_AGAIN, /* with routes_acquire */
     ROUTE_SAVED,
     ROUTE_FAILED, /* for the request's `cause` */
@@ -37,14 +36,16 @@ struct route_request {
     /* Set by the owner while the request is safe and has no response. If a planned stop would have
      * to wait long for it with a closed gate, it gets ROUTE_TRY_AGAIN. */
     bool may_repeat;
+    /* Set by the owner while, in addition, it has been sent on an old connection. It gets
+     * ROUTE_TRY_AGAIN if the node turns out to be unreachable. */
+    bool has_old_connection;
 
     /* Private. */
     GQueue *queue; /* in which it waits, or NULL */
     GList wait, use;
     enum route_outcome outcome;
-    uint64_t ping, acquired_ms;
+    uint64_t acquired_ms;
     enum route_use { USE_REQUEST, USE_EVENTS, USE_STREAM } kind;
-    bool tried_ipv6;
 };
 
 /* Does nothing unless it is waiting. */
@@ -57,16 +58,18 @@ void route_cancel_wait(struct route_request *request);
 void route_await_turn(struct route_request *request);
 /* Lets the next request connect, if this one has a turn. */
 void route_end_turn(struct route_request *request);
-/* After ROUTE_MAY_CONNECT: like tcp_socket_connect, directly or through the node's relay. Returns
- * NULL if the route has been withdrawn meanwhile. */
+/* After ROUTE_MAY_CONNECT: like connector_connect, directly or through the node's relay. Returns
+ * NULL if the route has been withdrawn meanwhile. Until one of the next two functions is called,
+ * the request may get ROUTE_TRY_AGAIN. */
 struct tcp_socket *route_connect(struct route_request *request, uint64_t timeout_ms);
 /* That connection has failed with this errno, so the route is not chosen for a moment. Returns
- * false if that is routine, as for a program that listens only on ::1. */
+ * false if that is routine, as for a withdrawn offer. */
 bool route_record_failure(struct route_request *request, int error);
-/* That connection is established, and nothing is sent on it yet: makes sure that the port still
- * belongs to the process. Ends with ROUTE_CONFIRMED, or with ROUTE_TRY_AGAIN if the connection must
- * be closed. A confirmed connection can be reused. */
-void route_confirm(struct route_request *request);
+/* That connection is established. Returns false if it must be closed without a request. */
+bool route_record_connection(struct route_request *request);
+/* The process has not responded on that connection yet, perhaps because it serves one at a time.
+ * Has all proxies give up the unused connections that were opened earlier. */
+void route_make_room(struct route_request *request, const struct tcp_socket *upstream);
 /* Has the agent commit all that the process has written so far. Ends with ROUTE_SAVED or
  * CAUSE_SAVE_FAILED. It outlasts a restart of that agent. */
 void route_await_save(struct route_request *request);

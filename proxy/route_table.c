@@ -652,7 +652,6 @@ struct routes *routes_open(const struct routes_options *options)
     struct routes *routes = g_new0(struct routes, 1);
     routes->options = *options;
     routes->links = (struct node_links){.loop = options->loop,
-                                        .network = route_network_id(),
                                         .data = routes,
                                         .offered = on_offered,
                                         .withdrawn = on_withdrawn,
@@ -680,6 +679,5 @@ void routes_close(struct routes *routes)
     g_hash_table_unref(routes->destinations);
     g_hash_table_unref(routes->services);
     g_hash_table_unref(routes->traffic);
-    g_free(routes->links.network);
     HANDLES_CLOSE(g_free, routes, &routes->idle);
 }

@@ -6,7 +6,6 @@
 #define READ_BYTES 60000     /* with a head or a chunk's framing, this still fits into 64 KiB */
 #define KEPT_BYTES_MAX 4096  /* of an empty buffer */
 #define KEEPALIVE_SECONDS 60 /* a vanished peer must not keep a worker awake for ever */
-#define FAILURE_DELAY_MS 10
 
 struct pending_write {
     uv_write_t request;
@@ -79,30 +78,30 @@ struct tcp_socket *tcp_socket_new_carried(uv_loop_t *loop, const struct tcp_carr
     return tcp;
 }
 
-static struct tcp_socket *create(uv_loop_t *loop)
+void tcp_socket_attach(struct tcp_socket *tcp, int fd)
 {
-    struct tcp_socket *tcp = tcp_socket_new_carried(loop, NULL, NULL);
-    uv_tcp_init(loop, &tcp->handle);
-    tcp->handle.data = tcp->connecting.data = tcp;
-    return tcp;
-}
-
-static void begin_reading(struct tcp_socket *tcp)
-{
+    tcp->carrier = NULL;
+    uv_tcp_init(tcp->timer.loop, &tcp->handle);
+    tcp->handle.data = tcp;
+    tcp->error = -uv_tcp_open(&tcp->handle, fd);
+    if (tcp->error != 0) {
+        close(fd);
+        tcp->has_failed = true;
+        return;
+    }
     tcp->is_connected = true;
     uv_tcp_nodelay(&tcp->handle, true);
-    uv_tcp_keepalive(&tcp->handle, true, KEEPALIVE_SECONDS);
     uv_read_start((uv_stream_t *)&tcp->handle, on_allocate, on_read);
 }
 
 struct tcp_socket *tcp_socket_adopt(uv_loop_t *loop, int fd, char peer[INET6_ADDRSTRLEN])
 {
-    struct tcp_socket *tcp = create(loop);
+    struct tcp_socket *tcp = tcp_socket_new_carried(loop, NULL, NULL);
     struct sockaddr_storage address;
     int size = sizeof address;
     char text[INET6_ADDRSTRLEN];
-    int code = uv_tcp_open(&tcp->handle, fd);
-    if (code != 0) close(fd);
+    tcp_socket_attach(tcp, fd);
+    int code = tcp->error;
     if (code == 0) code = uv_tcp_getpeername(&tcp->handle, (struct sockaddr *)&address, &size);
     if (code == 0) code = uv_ip_name((struct sockaddr *)&address, text, sizeof text);
     if (code != 0) {
@@ -110,48 +109,7 @@ struct tcp_socket *tcp_socket_adopt(uv_loop_t *loop, int fd, char peer[INET6_ADD
         return NULL;
     }
     proxy_parse_address(text, peer);
-    begin_reading(tcp);
-    return tcp;
-}
-
-struct sockaddr_storage tcp_local_address(const struct in6_addr *host, uint16_t port,
-                                          bool prefers_ipv6)
-{
-    union {
-        struct sockaddr_storage storage;
-        struct sockaddr_in four;
-        struct sockaddr_in6 six;
-    } address = {0};
-    bool is_loopback = IN6_IS_ADDR_UNSPECIFIED(host);
-    if (is_loopback ? prefers_ipv6 : !IN6_IS_ADDR_V4MAPPED(host)) {
-        address.six = (struct sockaddr_in6){.sin6_family = AF_INET6,
-                                            .sin6_port = htons(port),
-                                            .sin6_addr = is_loopback ? in6addr_loopback : *host};
-    } else {
-        in_addr_t four = is_loopback ? htonl(INADDR_LOOPBACK) : host->s6_addr32[3];
-        address.four = (struct sockaddr_in){
-            .sin_family = AF_INET, .sin_port = htons(port), .sin_addr.s_addr = four};
-    }
-    return address.storage;
-}
-
-static void on_connected(uv_connect_t *request, int status)
-{
-    struct tcp_socket *tcp = request->data;
-    if (status == 0) begin_reading(tcp);
-    else tcp->has_failed = true;
-    tcp->error = -status;
-    tcp_socket_notify(tcp);
-}
-
-struct tcp_socket *tcp_socket_connect(uv_loop_t *loop, const struct sockaddr_storage *address,
-                                      uint64_t timeout_ms)
-{
-    struct tcp_socket *tcp = create(loop);
-    int code = uv_tcp_connect(&tcp->connecting, &tcp->handle, (const struct sockaddr *)address,
-                              on_connected);
-    tcp->error = -code;
-    tcp_socket_set_timeout(tcp, code == 0 ? timeout_ms : FAILURE_DELAY_MS);
+    uv_tcp_keepalive(&tcp->handle, true, KEEPALIVE_SECONDS);
     return tcp;
 }
 

@@ -9,7 +9,8 @@
 #include <glib.h>
 #include <uv.h>
 
-/* Takes the place of the kernel for a connection inside of a tunnel. */
+/* Takes the place of the kernel for a connection inside of a tunnel, or for one
+ * that is still being made. */
 struct tcp_carrier {
     void (*consumed)(void *data, size_t size);
     void (*write)(void *data, const char *bytes, size_t size); /* may set `pending_writes` */
@@ -22,6 +23,7 @@ struct tcp_socket {
     void (*changed)(void *data);
     void *data;
     GList link;
+    uint64_t serial; /* see upstream_pool.h */
 
     GString *input, *output; /* may be replaced by any of the functions */
     unsigned pending_writes;
@@ -37,23 +39,18 @@ struct tcp_socket {
     bool is_paused, is_shut_down;
     uv_tcp_t handle;
     uv_timer_t timer;
-    uv_connect_t connecting;
     uv_shutdown_t shutdown;
 };
 
 /* Takes ownership of an accepted socket. Returns NULL if the peer has already left. Otherwise
  * writes its IP address to `peer`. */
 struct tcp_socket *tcp_socket_adopt(uv_loop_t *loop, int fd, char peer[INET6_ADDRSTRLEN]);
-/* The address of a port on this machine. `host` may be mapped from IPv4; if it is all zero, it
- * stands for a loopback address. */
-struct sockaddr_storage tcp_local_address(const struct in6_addr *host, uint16_t port,
-                                          bool prefers_ipv6);
-/* A failure is reported later, as `has_failed` or `has_timed_out`. */
-struct tcp_socket *tcp_socket_connect(uv_loop_t *loop, const struct sockaddr_storage *address,
-                                      uint64_t timeout_ms);
 /* The carrier changes the public members, and then calls tcp_socket_notify. */
 struct tcp_socket *tcp_socket_new_carried(uv_loop_t *loop, const struct tcp_carrier *carrier,
                                           void *data);
+/* Replaces the carrier, without closing it, by an established connection on this machine. Takes
+ * ownership of `fd`. Sets `is_connected` or `has_failed`. */
+void tcp_socket_attach(struct tcp_socket *tcp, int fd);
 void tcp_socket_notify(struct tcp_socket *tcp);
 /* Discards pending writes. No callback follows, and the loop frees it. */
 void tcp_socket_close(struct tcp_socket *tcp);

@@ -169,8 +169,7 @@ static struct channel *channel_new(struct tunnel *tunnel, uint32_t id)
     return channel;
 }
 
-struct tcp_socket *tunnel_connect(struct tunnel *tunnel, const struct tunnel_target *target,
-                                  uint64_t timeout_ms)
+struct tcp_socket *tunnel_connect(struct tunnel *tunnel, uint64_t pass, uint64_t timeout_ms)
 {
     do
         tunnel->last_id += 1;
@@ -178,7 +177,7 @@ struct tcp_socket *tunnel_connect(struct tunnel *tunnel, const struct tunnel_tar
            g_hash_table_contains(tunnel->channels, GUINT_TO_POINTER(tunnel->last_id)));
     struct channel *channel = channel_new(tunnel, tunnel->last_id);
     send_frame(tunnel, &(struct tunnel_frame){
-                           .kind = TUNNEL_CONNECT, .channel = channel->id, .target = *target});
+                           .kind = TUNNEL_CONNECT, .channel = channel->id, .pass = pass});
     tcp_socket_set_timeout(channel->tcp, timeout_ms);
     return channel->tcp;
 }
@@ -229,7 +228,7 @@ static bool take_connect(struct tunnel *tunnel, const struct tunnel_frame *frame
     struct tcp_socket *tcp = channel_new(tunnel, frame->channel)->tcp;
     if (tunnel->is_retired) tunnel_refuse(tcp, ESTALE);
     else if (g_hash_table_size(tunnel->channels) > CHANNELS_MAX) tunnel_refuse(tcp, ECONNRESET);
-    else tunnel->hooks.requested(tcp, &frame->target, tunnel->hooks.data);
+    else tunnel->hooks.requested(tcp, frame->pass, tunnel->hooks.data);
     return true;
 }
 
@@ -335,6 +334,11 @@ struct tunnel *tunnel_adopt(uv_loop_t *loop, const struct stream_socket *socket,
     tunnel->stream = stream_adopt(loop, socket, &own);
     send_frame(tunnel, &(struct tunnel_frame){.kind = TUNNEL_CONNECTED});
     return tunnel;
+}
+
+bool tunnel_is_stalled(const struct tunnel *tunnel)
+{
+    return stream_is_stalled(tunnel->stream);
 }
 
 void tunnel_retire(struct tunnel *tunnel)

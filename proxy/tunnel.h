@@ -14,7 +14,7 @@ struct tunnel_hooks {
     /* At the proxy: the relay has the tunnel. */
     void (*opened)(void *data);
     /* At the relay: must take over the channel, and call tunnel_accept or tunnel_refuse later. */
-    void (*requested)(struct tcp_socket *channel, const struct tunnel_target *target, void *data);
+    void (*requested)(struct tcp_socket *channel, uint64_t pass, void *data);
     /* Must call tunnel_retire. All channels fail afterwards. */
     void (*broken)(const char *reason, void *data);
 };
@@ -32,10 +32,11 @@ void tunnel_retire(struct tunnel *tunnel);
 /* Breaks it now, and calls the hook `broken` and the channels' callbacks. */
 void tunnel_break(struct tunnel *tunnel, const char *reason);
 
-/* Like tcp_socket_connect, to a port of the tunnel's node. The error ESTALE means that the agent
- * has withdrawn the offer. */
-struct tcp_socket *tunnel_connect(struct tunnel *tunnel, const struct tunnel_target *target,
-                                  uint64_t timeout_ms);
+/* Whether the packets to the peer are being lost. */
+bool tunnel_is_stalled(const struct tunnel *tunnel);
+
+/* Like connector_connect, on the tunnel's node. */
+struct tcp_socket *tunnel_connect(struct tunnel *tunnel, uint64_t pass, uint64_t timeout_ms);
 void tunnel_accept(struct tcp_socket *channel);
 /* Closes the channel. `error` is an errno. */
 void tunnel_refuse(struct tcp_socket *channel, int error);

@@ -1,53 +1,97 @@
 #include "proxy/upstream_pool.h"
 
-/* A request that crosses the program's closing of the connection cannot be repeated, so this is
- * well below any usual keep-alive timeout. */
-#define IDLE_MS 500
-#define IDLE_CONNECTIONS_MAX 256
+#define YOUNG_MS 500 /* well below any usual keep-alive timeout */
+#define OLD_MS 55000 /* ends before the timeout of many servers, which is a minute */
+#define YOUNG_CONNECTIONS_MAX 256
 
-/* While a connection is in the pool, its `data` is itself and its link's `data` is the route. */
-static struct tcp_socket *newest(const struct route *route)
+/* While a connection is in the pool, its `data` is itself and its link's `data` is the pool. */
+static struct tcp_socket *newest(const struct upstream_pool *pool)
 {
-    char *link = (char *)route->idle_connections.head;
+    char *link = (char *)pool->young.head;
     return (struct tcp_socket *)(link - offsetof(struct tcp_socket, link));
 }
 
-/* Any event disqualifies an unused connection: its timeout, its end, or unrequested bytes. */
-static void discard(void *data)
+static bool is_clean(const struct tcp_socket *upstream)
 {
-    struct tcp_socket *upstream = data;
-    struct route *route = upstream->link.data;
-    g_queue_unlink(&route->idle_connections, &upstream->link);
-    tcp_socket_close(upstream);
+    return !upstream->has_ended && !upstream->has_failed && upstream->input->len == 0 &&
+           upstream->pending_writes == 0;
 }
 
-void upstream_pool_put(struct route *route, struct tcp_socket *upstream)
+struct tcp_socket *upstream_pool_take_young(struct upstream_pool *pool)
 {
-    bool is_clean = !upstream->has_ended && !upstream->has_failed && upstream->input->len == 0 &&
-                    upstream->pending_writes == 0;
-    if (!is_clean || route->is_withdrawn ||
-        route->idle_connections.length >= IDLE_CONNECTIONS_MAX) {
-        tcp_socket_close(upstream);
-        return;
-    }
-    upstream->changed = discard;
-    upstream->data = upstream;
-    upstream->link.data = route;
-    g_queue_push_head_link(&route->idle_connections, &upstream->link);
-    tcp_socket_set_timeout(upstream, IDLE_MS);
-}
-
-struct tcp_socket *upstream_pool_take(struct route *route)
-{
-    if (route->idle_connections.length == 0) return NULL;
-    struct tcp_socket *upstream = newest(route);
+    if (pool->young.length == 0) return NULL;
+    struct tcp_socket *upstream = newest(pool);
     if (tcp_socket_is_overdue(upstream)) return NULL;
-    g_queue_unlink(&route->idle_connections, &upstream->link);
+    g_queue_unlink(&pool->young, &upstream->link);
     return upstream;
 }
 
-void upstream_pool_clear(struct route *route)
+struct tcp_socket *upstream_pool_take_old(struct upstream_pool *pool)
 {
-    while (route->idle_connections.length > 0)
-        discard(newest(route));
+    if (pool->old != NULL) pool->budget->old_count -= 1;
+    return g_steal_pointer(&pool->old);
+}
+
+bool upstream_pool_is_empty(const struct upstream_pool *pool)
+{
+    return pool->young.length == 0 && pool->old == NULL;
+}
+
+/* Only the last connection is kept, because a program may need a thread for each. */
+static bool may_become_old(const struct upstream_pool *pool, const struct tcp_socket *upstream)
+{
+    return is_clean(upstream) && upstream_pool_is_empty(pool) && !pool->keeps_only_young &&
+           upstream->serial > pool->yielding_serial &&
+           pool->budget->old_count < pool->budget->old_max;
+}
+
+/* The event is its timeout, its end, or unrequested bytes. */
+static void on_changed(void *data)
+{
+    struct tcp_socket *upstream = data;
+    struct upstream_pool *pool = upstream->link.data;
+    if (upstream == pool->old) {
+        tcp_socket_close(upstream_pool_take_old(pool));
+        return;
+    }
+    g_queue_unlink(&pool->young, &upstream->link);
+    if (!may_become_old(pool, upstream)) {
+        tcp_socket_close(upstream);
+        return;
+    }
+    pool->old = upstream;
+    pool->budget->old_count += 1;
+    tcp_socket_set_timeout(upstream, OLD_MS);
+}
+
+void upstream_pool_put(struct upstream_pool *pool, struct tcp_socket *upstream,
+                       struct upstream_budget *budget)
+{
+    if (!is_clean(upstream) || pool->young.length >= YOUNG_CONNECTIONS_MAX) {
+        tcp_socket_close(upstream);
+        return;
+    }
+    pool->budget = budget;
+    upstream->changed = on_changed;
+    upstream->data = upstream;
+    upstream->link.data = pool;
+    g_queue_push_head_link(&pool->young, &upstream->link);
+    tcp_socket_set_timeout(upstream, YOUNG_MS);
+}
+
+void upstream_pool_make_room(struct upstream_pool *pool, uint64_t serial)
+{
+    pool->yielding_serial = MAX(pool->yielding_serial, serial);
+    if (pool->old != NULL && pool->old->serial <= serial)
+        tcp_socket_close(upstream_pool_take_old(pool));
+}
+
+void upstream_pool_clear(struct upstream_pool *pool)
+{
+    if (pool->old != NULL) tcp_socket_close(upstream_pool_take_old(pool));
+    while (pool->young.length > 0) {
+        struct tcp_socket *upstream = newest(pool);
+        g_queue_unlink(&pool->young, &upstream->link);
+        tcp_socket_close(upstream);
+    }
 }

@@ -7,14 +7,13 @@
 #include "lib/base/proxy.h"
 #include "proxy/decide/forwarding.h"
 #include "proxy/decide/response_hold.h"
-#include "proxy/upstream_pool.h"
 #include <errno.h>
 #include <string.h>
 
 #define IDLE_MS 130000       /* longer than nginx and Caddy keep an unused connection */
 #define STOPPING_IDLE_MS 250 /* for a request that is already on its way */
 #define HEAD_MS 20000
-#define CONNECT_MS 3500 /* allows for two lost SYN packets */
+#define CONNECT_MS 3500 /* longer than the agent tries, so that the reason is known */
 #define ACCEPT_MS 25    /* after which a silent process is assumed to have accepted a connection */
 #define LINGER_MS 2000
 #define LOGGED_PATH_BYTES 1024
@@ -25,12 +24,11 @@
 
 enum phase {
     PHASE_IDLE,
-    PHASE_HEAD,    /* a part of a request's head has arrived */
-    PHASE_ROUTING, /* chooses a process */
-    PHASE_HELD,    /* waits for a process, or for the first list of workloads */
-    PHASE_QUEUED,  /* waits for its turn to connect */
-    PHASE_CONNECTING,
-    PHASE_CONFIRMING, /* the last phase in which nothing has been sent */
+    PHASE_HEAD,       /* a part of a request's head has arrived */
+    PHASE_ROUTING,    /* chooses a process */
+    PHASE_HELD,       /* waits for a process, or for the first list of workloads */
+    PHASE_QUEUED,     /* waits for its turn to connect */
+    PHASE_CONNECTING, /* the last phase in which nothing has been sent */
     PHASE_RELAYING,
     PHASE_TUNNEL,    /* after a 101 */
     PHASE_SAVING,    /* a durable response is complete, but its end is still held */
@@ -46,7 +44,8 @@ struct exchange {
     struct destination destination;
     struct target target;
     uint64_t timeout_ms;
-    bool has_asked_servers; /* whether the target exists or is stopped */
+    bool has_asked_servers;       /* whether the target exists or is stopped */
+    bool has_used_old_connection; /* so it is repeated at most once for that reason */
     enum cause cause;
     struct tcp_socket *upstream;
     struct response_hold *hold; /* NULL unless the response is durable */
@@ -374,11 +373,28 @@ static void wait_until_age(struct visitor *visitor, uint64_t age_ms)
     tcp_socket_set_timeout(visitor->client, end_ms > now_ms ? end_ms - now_ms : 1);
 }
 
+/* A program may close an old connection just as a request arrives. Only a request that can then be
+ * repeated gets one. Any other must not wait behind it. Returns NULL if there is none. */
+static struct tcp_socket *take_pooled(struct visitor *visitor)
+{
+    struct upstream_pool *pool = &visitor->routing.route->pool;
+    struct tcp_socket *upstream = upstream_pool_take_young(pool);
+    if (upstream != NULL) return upstream;
+    upstream = upstream_pool_take_old(pool);
+    if (upstream == NULL) return NULL;
+    if (!forwarding_may_repeat(&visitor->request) || visitor->exchange.has_used_old_connection) {
+        tcp_socket_close(upstream);
+        return NULL;
+    }
+    visitor->exchange.has_used_old_connection = visitor->routing.has_old_connection = true;
+    return upstream;
+}
+
 /* Uses a pooled connection if there is one. A new connection needs a turn. */
 static void obtain_upstream(struct visitor *visitor)
 {
     struct route_request *routing = &visitor->routing;
-    struct tcp_socket *upstream = upstream_pool_take(routing->route);
+    struct tcp_socket *upstream = take_pooled(visitor);
     if (upstream != NULL) {
         route_end_turn(routing);
         set_upstream(visitor, upstream);
@@ -443,9 +459,9 @@ static void step_connecting(struct visitor *visitor)
         if (route_record_failure(&visitor->routing, upstream->error ?: error))
             visitor->all->traffic.connect_failures++;
         enter(visitor, PHASE_ROUTING);
-    } else if (upstream->is_connected && visitor->phase == PHASE_CONNECTING) {
-        route_confirm(&visitor->routing);
-        enter(visitor, PHASE_CONFIRMING);
+    } else if (upstream->is_connected) {
+        if (route_record_connection(&visitor->routing)) begin_relaying(visitor);
+        else enter(visitor, PHASE_ROUTING);
     }
 }
 
@@ -455,7 +471,6 @@ static void on_route_outcome(enum route_outcome outcome, void *data)
     enum cause cause = visitor->routing.cause;
     switch (outcome) {
     case ROUTE_MAY_CONNECT: obtain_upstream(visitor); break;
-    case ROUTE_CONFIRMED: begin_relaying(visitor); break;
     case ROUTE_TRY_AGAIN: enter(visitor, PHASE_ROUTING); break;
     case ROUTE_SAVED: release_piece(visitor); break;
     case ROUTE_FAILED:
@@ -544,8 +559,10 @@ static void relay_response(struct visitor *visitor)
         http_reader_end(response, as_chunks, response_output(visitor));
     tcp_socket_flush(client);
     if (response->stage == READING_DONE) {
-        if (exchange->keeps_upstream)
-            upstream_pool_put(visitor->routing.route, g_steal_pointer(&exchange->upstream));
+        struct route *route = visitor->routing.route;
+        if (exchange->keeps_upstream && !route->is_withdrawn)
+            upstream_pool_put(&route->pool, g_steal_pointer(&exchange->upstream),
+                              &visitor->all->kept);
         complete_response(visitor);
     } else if (response->stage == READING_FAILED || upstream->has_ended) {
         fail(visitor, cause_of_broken_response(visitor, is_malformed));
@@ -568,10 +585,15 @@ static void step_relaying(struct visitor *visitor)
     struct tcp_socket *client = visitor->client, *upstream = visitor->exchange.upstream;
     struct http_reader *request = &visitor->request;
     if (visitor->routing.may_repeat && upstream->input->len > 0) {
-        visitor->routing.may_repeat = false;
+        visitor->routing.may_repeat = visitor->routing.has_old_connection = false;
         route_cancel_wait(&visitor->routing);
     }
+    if (visitor->routing.has_old_connection && upstream->has_ended) {
+        enter(visitor, PHASE_ROUTING);
+        return;
+    }
     if (visitor->routing.has_turn && (upstream->input->len > 0 || upstream->has_timed_out)) {
+        if (upstream->input->len == 0) route_make_room(&visitor->routing, upstream);
         tcp_socket_set_timeout(upstream, 0);
         route_end_turn(&visitor->routing);
     }
@@ -694,8 +716,7 @@ static void step(struct visitor *visitor)
     case PHASE_IDLE:
     case PHASE_HEAD: step_reading(visitor); break;
     case PHASE_ROUTING: step_routing(visitor); break;
-    case PHASE_CONNECTING:
-    case PHASE_CONFIRMING: step_connecting(visitor); break;
+    case PHASE_CONNECTING: step_connecting(visitor); break;
     case PHASE_RELAYING: step_relaying(visitor); break;
     case PHASE_TUNNEL: step_tunnel(visitor); break;
     case PHASE_SAVING: step_saving(visitor); break;

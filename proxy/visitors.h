@@ -15,6 +15,7 @@ struct visitors {
     const char *const *trusted_proxies; /* as for proxy_find_client */
     uint64_t timeout_ms;                /* positive; for workloads that have none */
     uint64_t connections_max;
+    struct upstream_budget kept; /* the owner sets only its limit */
     bool has_access_log;
 
     struct traffic traffic;

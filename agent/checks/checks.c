@@ -438,6 +438,7 @@ static void begin_probe(struct subject *subject)
     if (watched.watch == WATCH_NOTHING || watched.incarnation != subject->identity.incarnation)
         return;
     cancel_probe(subject);
+    checks->hooks.probing(subject->identity.name, checks->hooks.data);
     subject->process_owner = process_owner_of(subject, &watched);
     const Brood__Ready *ready = watched.assignment->spec->ready;
     const Brood__Health *health = watched.assignment->spec->health;
@@ -473,6 +474,7 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name)
                                 .is_busy_check = true};
     subject->process_owner = process_owner_of(subject, &watched);
     owner->busy = subject;
+    checks->hooks.probing(name, checks->hooks.data);
     if (busy->port == NULL) begin_command(subject, &watched, busy->command, busy->n_command);
     else
         begin_port_probe(subject, &watched, busy->port, (struct probe_options){.path = busy->path});

@@ -14,6 +14,8 @@ struct child_checks_hooks {
     void (*feed)(const struct manager_event *event, void *data);
     /* Whether the exposed port must be closed to the network, but only its program can do that. */
     bool (*leaves_port_open)(const Brood__ChildSpec *spec, void *data);
+    /* A check of the child begins. */
+    void (*probing)(const char *name, void *data);
     /* Receives a runner's RunnerReport.exceeded_limit. */
     void (*exceeded_limit)(const char *name, const char *text, void *data);
 };

@@ -1,13 +1,12 @@
 #include "agent/checks/probe.h"
 #include "agent/checks/decide/http_response.h"
+#include "agent/processes/child_network.h"
 #include "agent/processes/port_listener.h"
 #include "lib/base/deadline.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/threads/resolver.h"
 #include <errno.h>
-#include <fcntl.h>
-#include <sched.h>
 #include <string.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
 #define WORDS_MS 200 /* to wait for the body of an error */
@@ -291,17 +290,10 @@ static void report_no_connection(struct probe *probe)
 /* Gives the probe a socket in the child's network. Returns 0 or an error of libuv. */
 static int open_private_socket(struct probe *probe, int family)
 {
-    static int node_network = -1;
-    if (node_network < 0) node_network = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
-    int runner = node_network >= 0 ? (int)syscall(SYS_pidfd_open, probe->runner, 0) : -1;
+    autoclose int runner = child_network_open(probe->runner);
     if (runner < 0) return -errno;
-    int fd = -1;
-    bool has_entered = setns(runner, CLONE_NEWNET) == 0;
-    if (has_entered) fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    int fd = child_network_socket(runner, family);
     int failed = fd < 0 ? -errno : 0;
-    if (has_entered && setns(node_network, CLONE_NEWNET) != 0)
-        g_error("cannot return to the node's network: %s", g_strerror(errno));
-    close(runner);
     if (failed == 0) failed = uv_tcp_open(&probe->tcp, fd);
     if (failed != 0 && fd >= 0) close(fd);
     return failed;

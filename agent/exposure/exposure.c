@@ -1,9 +1,13 @@
 #include "agent/exposure/exposure.h"
 #include "agent/exposure/relay_host.h"
+#include "agent/processes/child_network.h"
 #include "agent/processes/port_listener.h"
+#include "agent/processes/process_owner.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
+#include "lib/base/files/autoclose.h"
+#include "lib/base/files/descriptor_passing.h"
 #include "lib/base/handles.h"
 #include "lib/base/message.h"
 #include "lib/base/quota.h"
@@ -11,14 +15,20 @@
 #include "lib/httpd/route_message.h"
 #include "lib/model/auth/proxy_ticket.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
+#include <gnutls/crypto.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
 #define LINKS_MAX (4 * LIMIT_NODES)
+#define WAITING_CONNECTIONS_MAX 1024
+#define DESCRIPTORS_PER_WAITING_CONNECTION 8
 #define DESCRIPTORS_PER_LINK 4                   /* the children need most of them */
 #define LINK_SAVES_MAX (2 * LIMIT_NODE_CHILDREN) /* a proxy requests one for each process */
 #define ORPHANED_SAVES_MAX (4 * LINK_SAVES_MAX)
+#define PASS_BITS 52 /* every JSON parser reads such a number exactly */
 #define TICK_MS 1000
 #define FENCES_PER_EPOCH 65536
 
@@ -29,10 +39,12 @@ struct exposed_ports {
     GHashTable *links;     /* set of struct proxy_link */
     struct quota *shares;  /* of the links, by holder */
     GHashTable *tunnelled; /* holder → its newest ticket, while the relay may have its tunnels */
+    struct connect_service *connections;
     struct relay_host *relay;
+    GHashTable *passes;     /* &watch->pass → struct watch, while it has an offer */
     GHashTable *children;   /* name → struct watched_child */
     GHashTable *changed;    /* the names that `review` will examine */
-    GHashTable *unresolved; /* the same for `tick`: they need the node's address */
+    GHashTable *unresolved; /* the same for `tick`: their target could not be found yet */
     GQueue orphaned_saves;  /* struct proxy_save, whose link has ended */
     struct deadline review, tick;
 };
@@ -47,6 +59,9 @@ struct proxy_link {
     GHashTable *watches;   /* name, borrowed from the child → struct watch */
     GQueue saves;          /* struct proxy_save */
     uint64_t heard_ms;
+    /* A proxy on this machine has one of these; otherwise they are -1 and NULL. */
+    int listener; /* until its ATTACH */
+    struct connect_client *client;
 };
 
 /* A name that at least one proxy watches. It need not be assigned to the node yet. */
@@ -54,9 +69,8 @@ struct watched_child {
     char *name;
     GPtrArray *watches; /* struct watch, borrowed */
     /* Of the process that takes requests; `fence` is 0 if there is none. */
-    uint64_t fence, pass;
-    uint16_t port;
-    char *address; /* see RouteMessage */
+    uint64_t fence;
+    struct connect_target target;
 };
 
 /* What one proxy knows about one child. */
@@ -65,12 +79,13 @@ struct watch {
     struct watched_child *child;
     uint64_t epoch;       /* that the servers have named to the proxy */
     uint64_t fence;       /* of the process that is offered; 0: none is */
+    uint64_t pass;        /* of that offer */
     unsigned unconfirmed; /* withdrawals */
     enum { WATCH_SERVING, WATCH_HELD, WATCH_RELEASED } stop;
     bool was_offered;
     bool is_on_trial; /* according to the offer */
     bool is_busy;
-    bool was_busy; /* since the offer, so the proxy may have a confirmed connection */
+    bool was_busy; /* since the offer, or it was given a connection */
 };
 
 /* A SAVE in progress. It cannot be cancelled, so it may outlive its link and the module. */
@@ -98,11 +113,25 @@ static uint16_t open_port(const struct exposure_options *options, const char *na
     return 0;
 }
 
-static void close_process(struct exposed_ports *exposure, struct watched_child *child)
+static void close_process(struct watched_child *child)
 {
-    if (child->fence != 0) relay_host_revoke(exposure->relay, child->port, child->pass);
-    g_clear_pointer(&child->address, g_free);
+    if (child->fence != 0 && child->target.runner >= 0) close(child->target.runner);
     child->fence = 0;
+}
+
+/* The runner may have exited unnoticed, and another child may have its pid. Returns -1 then. */
+static int open_runner(const struct exposure_options *options, const Brood__ChildSpec *spec,
+                       const Brood__ChildStatus *status)
+{
+    const struct process_owner owner = {.cgroup = options->warden->cgroup,
+                                        .ends_with_lease = spec_ends_with_lease(spec),
+                                        .name = status->name,
+                                        .epoch = status->epoch,
+                                        .incarnation = status->incarnation,
+                                        .pid = status->pid};
+    autoclose int runner = child_network_open(status->pid);
+    if (runner < 0) return -1;
+    return process_owner_has(&owner, status->pid) ? g_steal_fd(&runner) : -1;
 }
 
 static void follow_process(struct exposed_ports *exposure, struct watched_child *child)
@@ -112,25 +141,27 @@ static void follow_process(struct exposed_ports *exposure, struct watched_child 
     const Brood__ChildStatus *status = manager_status(manager, child->name);
     uint64_t fence = port != 0 ? status->epoch * FENCES_PER_EPOCH + status->incarnation : 0;
     if (fence == child->fence) return;
-    close_process(exposure, child);
+    close_process(child);
     if (fence == 0) return;
     const Brood__ChildSpec *spec = manager_assignment(manager, child->name)->spec;
     /* A readiness check of the port says so too, but the spec may have another kind. */
-    if (exposure->options.leaves_port_open(spec, exposure->options.data) &&
+    bool is_private = spec_has_private_network(spec);
+    if (!is_private && exposure->options.leaves_port_open(spec, exposure->options.data) &&
         listener_is_remote(port)) {
         g_warning("refusing requests name=%s: the exposed port is open to the network; listen only "
                   "on 127.0.0.1, or set 'expose.publish'",
                   child->name);
         return;
     }
-    if (spec->expose->publish) child->address = resolver_peek_one(exposure->address);
-    if (spec->expose->publish && child->address == NULL) {
+    g_autofree char *address = spec->expose->publish ? resolver_peek_one(exposure->address) : NULL;
+    autoclose int runner = is_private ? open_runner(&exposure->options, spec, status) : -1;
+    if ((spec->expose->publish && address == NULL) || (is_private && runner < 0)) {
         g_hash_table_add(exposure->unresolved, g_strdup(child->name));
         return;
     }
     child->fence = fence;
-    child->port = port;
-    child->pass = relay_host_grant(exposure->relay, port, child->address);
+    child->target =
+        (struct connect_target){g_steal_fd(&runner), address_parse_mapped(address), port};
 }
 
 static bool may_offer(const struct watch *watch)
@@ -143,6 +174,24 @@ static bool may_offer(const struct watch *watch)
     return link->scope == SCOPE_ALL || g_hash_table_contains(link->workloads, workload);
 }
 
+static void begin_offer(struct watch *watch)
+{
+    GHashTable *passes = watch->link->exposure->passes;
+    do {
+        if (gnutls_rnd(GNUTLS_RND_RANDOM, &watch->pass, sizeof watch->pass) != 0)
+            g_error("no random numbers");
+        watch->pass >>= 64 - PASS_BITS;
+    } while (g_hash_table_contains(passes, &watch->pass));
+    g_hash_table_insert(passes, &watch->pass, watch);
+    watch->fence = watch->child->fence;
+}
+
+static void end_offer(struct watch *watch)
+{
+    if (watch->fence != 0) g_hash_table_remove(watch->link->exposure->passes, &watch->pass);
+    watch->fence = 0;
+}
+
 static void send_offer(struct watch *watch, bool is_stopping, bool is_on_trial)
 {
     const struct watched_child *child = watch->child;
@@ -151,16 +200,14 @@ static void send_offer(struct watch *watch, bool is_stopping, bool is_on_trial)
     Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
     message.kind = ROUTE_MESSAGE(OFFER);
     message.name = child->name;
-    message.address = child->address;
     MESSAGE_SET(&message, fence, child->fence);
-    MESSAGE_SET(&message, port, child->port);
-    MESSAGE_SET(&message, pass, child->pass);
+    MESSAGE_SET(&message, pass, watch->pass);
+    MESSAGE_SET(&message, is_published, spec->expose->publish);
     MESSAGE_SET(&message, awaits_commits, spec_has_durable_responses(spec) || spec->channel);
     MESSAGE_SET(&message, drain_ms, expose_drain_ms(spec));
     MESSAGE_SET(&message, stopping, is_stopping);
     MESSAGE_SET(&message, on_trial, is_on_trial);
     route_message_send(watch->link->link, &message);
-    watch->fence = child->fence;
     watch->stop = is_stopping ? WATCH_HELD : WATCH_SERVING;
     watch->was_offered = true;
     watch->is_on_trial = is_on_trial;
@@ -172,14 +219,16 @@ static void review_watch(struct watch *watch)
     uint64_t fence = may_offer(watch) ? child->fence : 0;
     if (watch->fence != 0 && watch->fence != fence) {
         route_message_send_name(watch->link->link, ROUTE_MESSAGE(WITHDRAW), child->name);
-        watch->fence = 0;
+        end_offer(watch);
         watch->unconfirmed += 1;
     }
     if (fence == 0) return;
     const struct manager *manager = watch->link->exposure->options.manager;
     bool is_stopping = manager_delays_stop(manager, child->name);
     bool is_on_trial = manager_assignment(manager, child->name)->on_trial;
-    if (watch->fence == 0 || is_stopping != (watch->stop != WATCH_SERVING) ||
+    bool is_new = watch->fence == 0;
+    if (is_new) begin_offer(watch);
+    if (is_new || is_stopping != (watch->stop != WATCH_SERVING) ||
         is_on_trial != watch->is_on_trial)
         send_offer(watch, is_stopping, is_on_trial);
 }
@@ -217,8 +266,7 @@ struct proxied_use exposure_use(const struct exposed_ports *exposure, const char
     if (child == NULL) return use;
     EACH_POINTER (const struct watch, watch, child->watches) {
         if (watch->is_busy) use.is_in_use = true;
-        /* A proxy reports BUSY before it asks for a confirmation. A stalled proxy therefore delays
-         * only the stops of processes that it has used. */
+        /* A stalled proxy delays only the stops of processes that it has used. */
         if (!watch->was_busy) continue;
         if (watch->fence != 0 || watch->unconfirmed > 0) use.has_requests = true;
         if (watch->fence != 0 && watch->stop != WATCH_RELEASED) use.holds_gate = true;
@@ -234,6 +282,33 @@ bool exposure_holds_request(const struct exposed_ports *exposure, const char *na
     EACH_POINTER (const struct watch, watch, child->watches)
         if (watch->fence != 0 && watch->is_on_trial && watch->is_busy) return true;
     return false;
+}
+
+/* ------------------------------------------------------------------ connections */
+
+/* The request may overtake the proxy's BUSY, and a stop must wait for it all the same. */
+static const struct connect_target *redeem_pass(uint64_t pass, void *data)
+{
+    struct exposed_ports *exposure = data;
+    exposure_flush(exposure);
+    struct watch *watch = g_hash_table_lookup(exposure->passes, &pass);
+    if (watch == NULL) return NULL;
+    watch->was_busy = true;
+    return &watch->child->target;
+}
+
+/* `origin` may be NULL. */
+static void make_room(const struct watched_child *child, const struct watch *origin)
+{
+    EACH_POINTER (const struct watch, watch, child->watches)
+        if (watch != origin && watch->fence != 0 && watch->was_busy)
+            route_message_send_name(watch->link->link, ROUTE_MESSAGE(MAKE_ROOM), child->name);
+}
+
+void exposure_make_room(const struct exposed_ports *exposure, const char *name)
+{
+    const struct watched_child *child = g_hash_table_lookup(exposure->children, name);
+    if (child != NULL) make_room(child, NULL);
 }
 
 /* ------------------------------------------------------------------ watches */
@@ -259,7 +334,7 @@ static void add_watch(struct proxy_link *link, const char *name, uint64_t epoch)
         g_hash_table_insert(link->watches, watch->child->name, watch);
     }
     watch->epoch = epoch;
-    watch->fence = 0;
+    end_offer(watch);
     exposure_review(link->exposure, name);
 }
 
@@ -268,9 +343,10 @@ static void watch_free(void *data)
     g_autofree struct watch *watch = data;
     struct exposed_ports *exposure = watch->link->exposure;
     struct watched_child *child = watch->child;
+    end_offer(watch);
     g_ptr_array_remove_fast(child->watches, watch);
     if (child->watches->len > 0) return;
-    close_process(exposure, child);
+    close_process(child);
     g_hash_table_remove(exposure->children, child->name);
     g_ptr_array_unref(child->watches);
     g_free(child->name);
@@ -286,6 +362,8 @@ static void update_watch(struct proxy_link *link, const Brood__RouteMessage *mes
         if (watch->unconfirmed > 0) watch->unconfirmed -= 1;
         if (watch->fence == 0 && watch->unconfirmed == 0 && !watch->is_busy)
             watch->was_busy = false;
+    } else if (message->kind == ROUTE_MESSAGE(MAKE_ROOM)) {
+        make_room(watch->child, watch);
     } else if (message->kind == ROUTE_MESSAGE(HOLD) || message->kind == ROUTE_MESSAGE(RELEASE)) {
         if (watch->stop != WATCH_SERVING)
             watch->stop = message->kind == ROUTE_MESSAGE(HOLD) ? WATCH_HELD : WATCH_RELEASED;
@@ -424,16 +502,26 @@ static void end_link(struct proxy_link *link)
     quota_return(exposure->shares, link->holder, 1);
     g_hash_table_remove(exposure->links, link);
     call_link_close(link->link);
+    connect_client_close(link->client);
+    if (link->listener >= 0) close(link->listener);
     g_hash_table_unref(link->watches);
     g_hash_table_unref(link->workloads);
     g_free(link->ticket);
     g_free(link);
 }
 
-/* The proxy relies on the order: an offer that is not withdrawn before the PONG is still valid. */
+/* Any local process can connect to the listener, so the proxy says which connection is its own. If
+ * there is none, the proxy sees its socket closed. */
+static void attach(struct proxy_link *link, const char *peer)
+{
+    if (link->listener < 0) return;
+    int socket = descriptor_socket_accept(link->listener, peer);
+    close(g_steal_fd(&link->listener));
+    if (socket >= 0) link->client = connect_client_open(link->exposure->connections, socket);
+}
+
 static void answer_ping(struct proxy_link *link, uint64_t number)
 {
-    exposure_flush(link->exposure);
     Brood__RouteMessage pong = BROOD__ROUTE_MESSAGE__INIT;
     pong.kind = ROUTE_MESSAGE(PONG);
     MESSAGE_SET(&pong, number, number);
@@ -457,6 +545,8 @@ static void on_received(const struct link_frame *frame, void *data)
     case ROUTE_MESSAGE(WATCH): add_watch(link, message->name, message->number); break;
     case ROUTE_MESSAGE(UNWATCH): g_hash_table_remove(link->watches, message->name); break;
     case ROUTE_MESSAGE(SAVE): begin_save(link, message); break;
+    case ROUTE_MESSAGE(ATTACH): attach(link, message->socket); break;
+    case ROUTE_MESSAGE(MAKE_ROOM):
     case ROUTE_MESSAGE(BUSY):
     case ROUTE_MESSAGE(QUIET):
     case ROUTE_MESSAGE(HOLD):
@@ -507,7 +597,8 @@ void exposure_add_link(struct exposed_ports *exposure, const struct stream_socke
         .ticket = g_strdup(ticket),
         .workloads = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
         .watches = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, watch_free),
-        .heard_ms = clock_boot_ms()};
+        .heard_ms = clock_boot_ms(),
+        .listener = -1};
     proxy_ticket_holder(ticket, link->holder);
     const struct link_hooks hooks = {.data = link, .received = on_received, .broken = on_broken};
     link->link = call_link_adopt(exposure->options.loop, socket, &hooks);
@@ -515,10 +606,11 @@ void exposure_add_link(struct exposed_ports *exposure, const struct stream_socke
     g_hash_table_add(exposure->links, link);
     start_ticking(exposure);
 
-    g_autofree char *network = route_network_id();
+    struct socket_name name;
+    if (call_link_is_local(link->link)) link->listener = descriptor_socket_listen(&name);
     Brood__RouteMessage hello = BROOD__ROUTE_MESSAGE__INIT;
     hello.kind = ROUTE_MESSAGE(HELLO);
-    hello.network = network;
+    if (link->listener >= 0) hello.socket = name.text;
     route_message_send(link->link, &hello);
 }
 
@@ -545,10 +637,15 @@ struct exposed_ports *exposure_open(const struct exposure_options *options)
         .links = g_hash_table_new(NULL, NULL),
         .shares = quota_new((unsigned)MIN(descriptors.rlim_cur / DESCRIPTORS_PER_LINK, LINKS_MAX)),
         .tunnelled = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free),
-        .relay = relay_host_new(),
+        .passes = g_hash_table_new(g_int64_hash, g_int64_equal),
         .children = g_hash_table_new(g_str_hash, g_str_equal),
         .unresolved = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
         .changed = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
+    rlim_t waiting_max =
+        MIN(descriptors.rlim_cur / DESCRIPTORS_PER_WAITING_CONNECTION, WAITING_CONNECTIONS_MAX);
+    exposure->connections =
+        connect_service_open(options->loop, (unsigned)waiting_max, redeem_pass, exposure);
+    exposure->relay = relay_host_new(exposure->connections);
     deadline_open(&exposure->review, options->loop, on_review_due, exposure);
     deadline_open(&exposure->tick, options->loop, on_tick, exposure);
     return exposure;
@@ -567,7 +664,9 @@ void exposure_close(struct exposed_ports *exposure)
         end_link(link);
     orphan_saves(&exposure->orphaned_saves, NULL);
     relay_host_free(exposure->relay);
+    connect_service_close(exposure->connections);
     quota_free(exposure->shares);
+    g_hash_table_unref(exposure->passes);
     g_hash_table_unref(exposure->links);
     g_hash_table_unref(exposure->tunnelled);
     g_hash_table_unref(exposure->children);

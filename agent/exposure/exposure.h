@@ -5,6 +5,7 @@
 #define BROOD_AGENT_EXPOSURE_EXPOSURE_H
 
 #include "agent/life/decide/manager.h"
+#include "agent/processes/warden_link.h"
 #include "lib/httpd/stream.h"
 #include "lib/model/fault.h"
 
@@ -12,6 +13,7 @@
 struct exposure_options {
     uv_loop_t *loop;
     const struct manager *manager;
+    const struct warden_facts *warden;
     bool requires_tickets; /* otherwise the cluster is open to everyone anyway */
     void *data;
     /* A proxy begins or ceases to use the child. */
@@ -50,6 +52,10 @@ void exposure_add_tunnel(struct exposed_ports *exposure, const struct stream_soc
 void exposure_review(struct exposed_ports *exposure, const char *name);
 /* Does that now. Call it before a start, whose process may get a port that is still offered. */
 void exposure_flush(struct exposed_ports *exposure);
+
+/* A check is about to connect to the child, and must not wait behind a proxy's unused connection.
+ */
+void exposure_make_room(const struct exposed_ports *exposure, const char *name);
 
 struct proxied_use {
     bool is_in_use;    /* a proxy has a request to the child, or a stream from it */

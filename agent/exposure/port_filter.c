@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -203,6 +204,7 @@ void port_filter_add(struct port_filter *filter, const Brood__ChildSpec *spec,
     port_filter_remove(filter, status->name);
     EACH_REPEATED (const Brood__PortEntry, port, status, ports) {
         if (!expose_has_port(spec, port->key) || spec->expose->publish) continue;
+        if (spec_port_is_private(spec, port->key)) continue;
         g_hash_table_insert(filter->ports, g_strdup(status->name), GUINT_TO_POINTER(port->value));
         count_port(filter, GUINT_TO_POINTER(port->value), 1);
         if (filter->state == FILTER_NOT_NEEDED) activate(filter);

@@ -1,96 +1,58 @@
 #include "agent/exposure/relay_host.h"
-#include "lib/base/address.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/descriptor_passing.h"
 #include "lib/httpd/relay_protocol.h"
 #include <errno.h>
-#include <fcntl.h>
-#include <gnutls/crypto.h>
-#include <sys/mman.h>
 #include <unistd.h>
 
-#define PASS_BITS 52 /* every JSON parser reads such a number exactly */
-
 struct relay_host {
-    struct relay_table *table; /* NULL until it is needed; its pages are allocated on use */
-    int table_fd;
-    int socket; /* -1: no relay is running */
+    struct connect_service *connections;
+    struct connect_client *client; /* of the newest relay, or NULL */
+    int socket;                    /* -1: no relay is running */
 };
 
-struct relay_host *relay_host_new(void)
+struct relay_host *relay_host_new(struct connect_service *connections)
 {
-    struct relay_host host = {.table_fd = -1, .socket = -1};
+    struct relay_host host = {.connections = connections, .socket = -1};
     return g_memdup2(&host, sizeof host);
 }
 
 void relay_host_free(struct relay_host *host)
 {
     if (host->socket >= 0) close(host->socket);
-    if (host->table_fd >= 0) close(host->table_fd);
-    if (host->table != NULL) munmap(host->table, sizeof *host->table);
+    connect_client_close(host->client);
     g_free(host);
 }
 
-/* ---------------------------------------------------------------- the table */
-
-/* The seal leaves this mapping writable, but no later one. */
-static bool open_table(struct relay_host *host)
+/* Sets `*own` and `*relay`, or returns false with errno. */
+static bool open_pair(int *own, int *relay)
 {
-    if (host->table != NULL) return true;
-    int fd = memfd_create("brood-relay", MFD_CLOEXEC | MFD_ALLOW_SEALING);
-    if (fd < 0) return false;
-    void *table = MAP_FAILED;
-    if (ftruncate(fd, sizeof *host->table) == 0)
-        table = mmap(NULL, sizeof *host->table, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-    if (table == MAP_FAILED) {
-        close(fd);
-        return false;
-    }
-    fcntl(fd, F_ADD_SEALS, F_SEAL_FUTURE_WRITE | F_SEAL_SHRINK | F_SEAL_GROW);
-    host->table = table;
-    host->table_fd = fd;
+    int pair[2];
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0) return false;
+    *own = pair[0];
+    *relay = pair[1];
     return true;
 }
-
-uint64_t relay_host_grant(struct relay_host *host, uint16_t port, const char *address)
-{
-    uint64_t pass;
-    if (gnutls_rnd(GNUTLS_RND_RANDOM, &pass, sizeof pass) != 0) g_error("no random numbers");
-    pass = pass >> (64 - PASS_BITS) | 1;
-    if (!open_table(host)) {
-        g_warning("proxies on other nodes cannot reach port %u: %s", port, g_strerror(errno));
-        return pass;
-    }
-    struct relay_port *entry = &host->table->ports[port];
-    entry->pass = 0;
-    entry->address = address_parse_mapped(address);
-    entry->pass = pass;
-    return pass;
-}
-
-void relay_host_revoke(struct relay_host *host, uint16_t port, uint64_t pass)
-{
-    if (host->table != NULL && host->table->ports[port].pass == pass)
-        host->table->ports[port].pass = 0;
-}
-
-/* ---------------------------------------------------------------- the process */
 
 /* GLib forks twice, so the relay is not a child of the agent, and can outlive it. */
 static bool start_relay(struct relay_host *host, GError **error)
 {
     static const char *const arguments[] = {"/proc/self/exe", "brood", "relay-process", NULL};
-    int pair[2];
-    if (!open_table(host) || socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, pair) != 0)
-        return fail_errno(error, "prepare", "the relay");
-    const int sources[] = {pair[1], host->table_fd}, targets[] = {RELAY_SOCKET_FD, RELAY_TABLE_FD};
-    bool is_started = g_spawn_async_with_pipes_and_fds(
-        "/", arguments, NULL, G_SPAWN_FILE_AND_ARGV_ZERO | G_SPAWN_STDOUT_TO_DEV_NULL, NULL, NULL,
-        -1, -1, -1, sources, targets, G_N_ELEMENTS(sources), NULL, NULL, NULL, NULL, error);
-    close(pair[1]);
-    if (is_started) host->socket = pair[0];
-    else close(pair[0]);
-    return is_started;
+    autoclose int socket = -1, relay_socket = -1, client = -1, relay_client = -1;
+    if (!open_pair(&socket, &relay_socket)) return fail_errno(error, "prepare", "the relay");
+    if (!open_pair(&client, &relay_client)) return fail_errno(error, "prepare", "the relay");
+    const int sources[] = {relay_socket, relay_client};
+    const int targets[] = {RELAY_SOCKET_FD, RELAY_CONNECT_FD};
+    if (!g_spawn_async_with_pipes_and_fds("/", arguments, NULL,
+                                          G_SPAWN_FILE_AND_ARGV_ZERO | G_SPAWN_STDOUT_TO_DEV_NULL,
+                                          NULL, NULL, -1, -1, -1, sources, targets,
+                                          G_N_ELEMENTS(sources), NULL, NULL, NULL, NULL, error))
+        return false;
+    connect_client_close(host->client);
+    host->client = connect_client_open(host->connections, g_steal_fd(&client));
+    host->socket = g_steal_fd(&socket);
+    return true;
 }
 
 /* Returns false with errno. `fd` may be -1. */

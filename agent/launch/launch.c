@@ -14,6 +14,7 @@
 #include "lib/model/manifest/key_rules.h"
 #include "lib/model/restart_policy.h"
 #include "lib/model/spec/artifact.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
@@ -106,6 +107,7 @@ void launch_free(struct launch *launch)
 
 /* Between the name and the label of a port's owner. No name contains it. */
 #define PORT_SEPARATOR "\n"
+#define PRIVATE_PORT_DEFAULT 8080
 
 /* After a failed start the child gets the same port again. */
 static unsigned choose_port(struct launch *launch, const char *name, const char *label)
@@ -151,12 +153,31 @@ static char *describe_taken(struct launch *launch, const char *label, unsigned n
     return g_strdup_printf("port %u ('%s') is in use by %s", number, label, owner);
 }
 
-char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status)
+char *launch_find_taken_port(struct launch *launch, const Brood__ChildSpec *spec,
+                             const Brood__ChildStatus *status)
 {
     EACH_REPEATED (const Brood__PortEntry, port, status, ports)
-        if (!port_is_bindable(port->value) && port_owners_know(launch->owners, port->value))
+        if (!spec_port_is_private(spec, port->key) && !port_is_bindable(port->value) &&
+            port_owners_know(launch->owners, port->value))
             return describe_taken(launch, port->key, port->value);
     return NULL;
+}
+
+static bool names_port(const Brood__ChildSpec *spec, uint32_t number)
+{
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (port->value == number) return true;
+    return false;
+}
+
+/* The number of the exposed port if that is private, and otherwise 0. */
+static uint32_t private_port(const Brood__ChildSpec *spec)
+{
+    if (!isolation_hides_exposed_port(spec, false)) return 0;
+    uint32_t number = PRIVATE_PORT_DEFAULT;
+    while (names_port(spec, number))
+        number += 1;
+    return expose_fixed_port(spec) ?: number;
 }
 
 /* The number for one port of a spec, or 0 with `failure`. A dynamic port is kept while it is
@@ -166,6 +187,14 @@ static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spe
 {
     const char *label = spec->ports[i]->key;
     uint32_t number = spec->ports[i]->value;
+    if (spec_port_is_private(spec, label)) return private_port(spec);
+    if (number != 0 && expose_has_port(spec, label) && strchr(spec->name, '/') != NULL) {
+        *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, false,
+                                    "keys that are not isolated cannot share port %u: set '%s' to "
+                                    "0 in 'ports', and listen on $PORT",
+                                    number, label);
+        return 0;
+    }
     if (number != 0 && port_is_taken(number)) {
         g_autofree char *taken = describe_taken(launch, label, number);
         *failure = start_failure_of(BROOD__CHILD_STATUS__FAILURE__PORT_TAKEN, true, "%s", taken);
@@ -175,6 +204,9 @@ static uint32_t choose_number(struct launch *launch, const Brood__ChildSpec *spe
     number = port_in_status(status, label);
     if (number != 0 && !port_is_bindable(number)) number = 0;
     if (number == 0) number = choose_port(launch, spec->name, label);
+    /* Inside the child's network, the two would collide. */
+    if (number != 0 && number == private_port(spec))
+        number = choose_port(launch, spec->name, label);
     if (number == 0) {
         *failure =
             start_failure_of(BROOD__CHILD_STATUS__FAILURE__START_FAILED, true,
@@ -194,7 +226,8 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
             launch_free_ports(ports, i);
             return NULL;
         }
-        take_port(launch, spec->name, spec->ports[i]->key, number);
+        if (!spec_port_is_private(spec, spec->ports[i]->key))
+            take_port(launch, spec->name, spec->ports[i]->key, number);
         ports[i] = message_new(&brood__port_entry__descriptor);
         ports[i]->key = g_strdup(spec->ports[i]->key);
         ports[i]->value = number;

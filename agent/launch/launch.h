@@ -33,7 +33,8 @@ bool launch_has_dynamic_user(const struct launch *launch, const Brood__ChildSpec
 bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *spec);
 
 /* Allocates the ports of a spec. A fixed port is used as given. A dynamic port keeps its number
- * from `status` if possible, and otherwise gets the number that has been free longest.
+ * from `status` if possible, and otherwise gets the number that has been free longest. A private
+ * port (spec_port_is_private) needs none of the node's, and has a constant default.
  * Returns `spec->n_ports` entries for launch_free_ports, or NULL with `failure`. */
 Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__ChildSpec *spec,
                                        const Brood__ChildStatus *status,
@@ -41,7 +42,8 @@ Brood__PortEntry **launch_choose_ports(struct launch *launch, const Brood__Child
 void launch_free_ports(Brood__PortEntry **ports, size_t count);
 /* After a child's end: describes which of its ports another program holds. For g_free; NULL if
  * none. */
-char *launch_find_taken_port(struct launch *launch, const Brood__ChildStatus *status);
+char *launch_find_taken_port(struct launch *launch, const Brood__ChildSpec *spec,
+                             const Brood__ChildStatus *status);
 /* Reserves the ports that the previous agent gave to a child. */
 void launch_recall_ports(struct launch *launch, const Brood__ChildStatus *status);
 /* Releases the ports of a child that has left the node. */

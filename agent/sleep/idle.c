@@ -1,7 +1,11 @@
 #include "agent/sleep/idle.h"
+#include "agent/processes/child_network.h"
 #include "agent/processes/port_listener.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/httpd/route_message.h"
+#include "lib/model/spec/isolation.h"
 
 /* Listing the node's connections is expensive, so workers that are due together share one list. */
 #define SILENCES_REUSE_MS 100
@@ -71,23 +75,48 @@ void idle_forget(struct idle *idle, const char *name)
     g_hash_table_remove(idle->uses, name);
 }
 
-/* Counts the last data on the connections to the worker's ports as use. */
-static void record_connections(struct idle *idle, const Brood__ChildStatus *status,
-                               struct other_use *use)
+static void record_silence(struct other_use *use, GHashTable *silences, uint64_t listed_ms,
+                           uint32_t port)
 {
-    if (status->n_ports == 0) return;
+    void *silence_ms;
+    if (!g_hash_table_lookup_extended(silences, GUINT_TO_POINTER(port), NULL, &silence_ms)) return;
+    uint64_t ago_ms = MIN(listed_ms, GPOINTER_TO_UINT(silence_ms));
+    use->used_ms = MAX(use->used_ms, listed_ms - ago_ms);
+}
+
+static void record_node_port(struct idle *idle, struct other_use *use, uint32_t port)
+{
     if (idle->silences == NULL || clock_boot_ms() >= idle->silences_ms + SILENCES_REUSE_MS) {
         g_autoptr(GHashTable) own = child_checks_connections(idle->checks);
         g_clear_pointer(&idle->silences, g_hash_table_unref);
         idle->silences_ms = clock_boot_ms();
         idle->silences = listeners_silence_ms(own);
     }
-    for (size_t i = 0; i < status->n_ports; i++) {
-        void *port = GUINT_TO_POINTER(status->ports[i]->value);
-        void *silence_ms;
-        if (!g_hash_table_lookup_extended(idle->silences, port, NULL, &silence_ms)) continue;
-        uint64_t ago_ms = MIN(idle->silences_ms, GPOINTER_TO_UINT(silence_ms));
-        use->used_ms = MAX(use->used_ms, idle->silences_ms - ago_ms);
+    record_silence(use, idle->silences, idle->silences_ms, port);
+}
+
+/* Only proxies reach a private port, and they report their use unless they have lost their link. */
+static void record_private_port(struct idle *idle, struct other_use *use, uint32_t port, pid_t pid)
+{
+    if (use->awaited_until_ms == 0) return;
+    g_autoptr(GHashTable) own = child_checks_connections(idle->checks);
+    autoclose int runner = child_network_open(pid);
+    if (runner < 0 || !child_network_enter(runner)) return;
+    g_autoptr(GHashTable) silences = listeners_silence_ms(own);
+    child_network_leave();
+    record_silence(use, silences, clock_boot_ms(), port);
+    /* It needs no further look once the connections of that link have ended. */
+    if (!g_hash_table_contains(silences, GUINT_TO_POINTER(port))) use->awaited_until_ms = 0;
+}
+
+/* Counts the last data on the connections to the worker's ports as use. */
+static void record_connections(struct idle *idle, const char *name, struct other_use *use)
+{
+    const Brood__ChildSpec *spec = manager_assignment(idle->manager, name)->spec;
+    const Brood__ChildStatus *status = manager_status(idle->manager, name);
+    EACH_REPEATED (const Brood__PortEntry, port, status, ports) {
+        if (!spec_port_is_private(spec, port->key)) record_node_port(idle, use, port->value);
+        else record_private_port(idle, use, port->value, status->pid);
     }
 }
 
@@ -96,6 +125,6 @@ void idle_add_use(struct idle *idle, const char *name, struct worker_use *use)
     struct other_use *other = other_use_of(idle, name);
     if (other == NULL) return;
     if (clock_boot_ms() < other->awaited_until_ms) use->is_in_use = true;
-    if (!use->is_in_use) record_connections(idle, manager_status(idle->manager, name), other);
+    if (!use->is_in_use) record_connections(idle, name, other);
     use->other_ms = other->used_ms;
 }

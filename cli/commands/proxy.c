@@ -218,6 +218,7 @@ static int run_proxy(const struct invocation *call)
         .connections_max = reserve_descriptors(),
         .has_access_log = !options.no_access_log,
     };
+    proxy.visitors.kept.old_max = proxy.visitors.connections_max / 2;
     if (open_listeners(&proxy, &error)) {
         serve(&proxy);
         shut_down(&proxy);

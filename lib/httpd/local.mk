@@ -10,7 +10,7 @@ lib_httpd_libhttpd_a_SOURCES = \
 	lib/httpd/link_frame.c lib/httpd/link_frame.h \
 	lib/httpd/listener.c lib/httpd/listener.h \
 	lib/httpd/problem.c lib/httpd/problem.h \
-	lib/httpd/relay_protocol.h \
+	lib/httpd/connect_protocol.h lib/httpd/relay_protocol.h \
 	lib/httpd/route_message.c lib/httpd/route_message.h \
 	lib/httpd/stream.c lib/httpd/stream.h \
 	lib/httpd/tls_port.c lib/httpd/tls_port.h

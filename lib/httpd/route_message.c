@@ -2,7 +2,6 @@
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include <string.h>
-#include <sys/stat.h>
 
 void route_message_send(struct link *link, const Brood__RouteMessage *message)
 {
@@ -25,15 +24,6 @@ Brood__RouteMessage *route_message_decode(const struct link_frame *frame)
     message_autofree Brood__RouteMessage *message = (Brood__RouteMessage *)json_decode_tolerant(
         &brood__route_message__descriptor, frame->body.text, frame->body.size, NULL);
     if (message == NULL) return NULL;
-    if (strlen(message->name) > LIMIT_CHILD_NAME_SIZE || message->port > UINT16_MAX) return NULL;
+    if (strlen(message->name) > LIMIT_CHILD_NAME_SIZE) return NULL;
     return g_steal_pointer(&message);
-}
-
-char *route_network_id(void)
-{
-    g_autofree char *boot_id = NULL;
-    struct stat namespace;
-    if (!g_file_get_contents("/proc/sys/kernel/random/boot_id", &boot_id, NULL, NULL)) return NULL;
-    if (stat("/proc/self/ns/net", &namespace) != 0) return NULL;
-    return g_strdup_printf("%s %ju", g_strchomp(boot_id), (uintmax_t) namespace.st_ino);
 }

@@ -24,8 +24,4 @@ void route_message_send_name(struct link *link, Brood__RouteMessage__Kind kind, 
 /* Returns the frame's message, for message_free, or NULL if it is invalid. */
 Brood__RouteMessage *route_message_decode(const struct link_frame *frame);
 
-/* Returns a text that is the same for two processes only if they have the same loopback interface,
- * for g_free; NULL if that cannot be determined. */
-char *route_network_id(void);
-
 #endif

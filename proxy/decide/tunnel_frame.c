@@ -2,17 +2,14 @@
 #include "lib/base/little_endian.h"
 
 enum { AT_KIND, AT_CHANNEL, AT_VALUE = 5, HEADER_BYTES = 9 };
-enum { AT_PASS, AT_PORT = 8, AT_PREFERS_IPV6 = 10, TARGET_BYTES };
+enum { PASS_BYTES = 8 };
 
 void tunnel_frame_append(GString *output, const struct tunnel_frame *frame)
 {
-    uint8_t bytes[HEADER_BYTES + TARGET_BYTES] = {(uint8_t)frame->kind};
-    uint8_t *target = bytes + HEADER_BYTES;
+    uint8_t bytes[HEADER_BYTES + PASS_BYTES] = {(uint8_t)frame->kind};
     little_endian_put(bytes + AT_CHANNEL, frame->channel, 4);
     little_endian_put(bytes + AT_VALUE, frame->value, 4);
-    little_endian_put(target + AT_PASS, frame->target.pass, 8);
-    little_endian_put(target + AT_PORT, frame->target.port, 2);
-    target[AT_PREFERS_IPV6] = frame->target.prefers_ipv6;
+    little_endian_put(bytes + HEADER_BYTES, frame->pass, PASS_BYTES);
     g_string_append_len(output, (const char *)bytes,
                         frame->kind == TUNNEL_CONNECT ? (gssize)sizeof bytes : HEADER_BYTES);
     if (frame->kind == TUNNEL_DATA) g_string_append_len(output, frame->data, frame->value);
@@ -32,13 +29,9 @@ ssize_t tunnel_frame_decode(const char *bytes, size_t size, struct tunnel_frame 
                                    .data = bytes + HEADER_BYTES};
     if (frame->value > value_max[frame->kind]) return -1;
     size_t frame_size = HEADER_BYTES + (frame->kind == TUNNEL_DATA ? frame->value : 0) +
-                        (frame->kind == TUNNEL_CONNECT ? TARGET_BYTES : 0);
+                        (frame->kind == TUNNEL_CONNECT ? PASS_BYTES : 0);
     if (size < frame_size) return 0;
-    if (frame->kind != TUNNEL_CONNECT) return (ssize_t)frame_size;
-    const uint8_t *target = header + HEADER_BYTES;
-    if (target[AT_PREFERS_IPV6] > 1) return -1;
-    frame->target = (struct tunnel_target){.pass = little_endian_get(target + AT_PASS, 8),
-                                           .port = (uint16_t)little_endian_get(target + AT_PORT, 2),
-                                           .prefers_ipv6 = target[AT_PREFERS_IPV6]};
+    if (frame->kind == TUNNEL_CONNECT)
+        frame->pass = little_endian_get(header + HEADER_BYTES, PASS_BYTES);
     return (ssize_t)frame_size;
 }

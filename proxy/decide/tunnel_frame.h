@@ -3,7 +3,7 @@
  * A frame has a header of little-endian numbers, and two kinds have a payload:
  *
  *     kind:1  channel:4  value:4
- *     CONNECT: pass:8  port:2  prefers_ipv6:1
+ *     CONNECT: pass:8
  *     DATA:    `value` bytes */
 #ifndef BROOD_PROXY_DECIDE_TUNNEL_FRAME_H
 #define BROOD_PROXY_DECIDE_TUNNEL_FRAME_H
@@ -35,18 +35,11 @@ enum tunnel_reason {
     TUNNEL_REASONS
 };
 
-/* The exposed port of a process, as in the agent's offer. */
-struct tunnel_target {
-    uint64_t pass;
-    uint16_t port;
-    bool prefers_ipv6; /* ::1 instead of 127.0.0.1 */
-};
-
 struct tunnel_frame {
     enum tunnel_kind kind;
     uint32_t channel, value;
-    struct tunnel_target target; /* of TUNNEL_CONNECT */
-    const char *data;            /* of TUNNEL_DATA; borrowed */
+    uint64_t pass;    /* of TUNNEL_CONNECT: that of the agent's offer */
+    const char *data; /* of TUNNEL_DATA; borrowed */
 };
 
 void tunnel_frame_append(GString *output, const struct tunnel_frame *frame);

@@ -1,6 +1,7 @@
 #include "raft_fsm/child/trial_data.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/history.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -30,11 +31,11 @@ static bool has_complete_versions(const struct child_record *child)
 }
 
 /* Whether clients reach it only through the proxies and its channel. */
-static bool is_observable(const Brood__ChildSpec *spec)
+static bool is_observable(const Brood__ChildSpec *spec, bool is_key)
 {
     if (spec->n_ports == 0) return spec->channel;
     return spec->n_ports == 1 && expose_has_port(spec, spec->ports[0]->key) &&
-           !spec->expose->publish && !spec_has_fixed_port(spec);
+           !spec->expose->publish && !spec_has_fixed_port(spec, is_key);
 }
 
 static bool has_succeeded(const struct rollout *rollout)
@@ -64,14 +65,15 @@ void trial_begin(const struct state *state, struct child_record *next)
     if (entry == NULL || !is_unfinished(state, next, entry)) return;
     if (next->rare->trial != NULL && next->rare->trial->rollout == entry->rollout) return;
     message_autofree Brood__ChildSpec *spec = spec_unpack(next->spec);
-    bool can_hide = next->rare->woken_for_trial && spec->n_ports > 0 && !spec_has_fixed_port(spec);
-    if (!is_observable(spec) && !can_hide) return;
+    bool can_hide = next->rare->woken_for_trial && spec->n_ports > 0 &&
+                    !spec_has_fixed_port(spec, next->is_worker);
+    if (!is_observable(spec, next->is_worker) && !can_hide) return;
     Brood__Trial trial = BROOD__TRIAL__INIT;
     trial.index = state->index;
     trial.rollout = entry->rollout;
     trial.release = entry->release;
     trial.version = saved_files_current(next->files).number;
-    trial.hides_ports = !is_observable(spec);
+    trial.hides_ports = !is_observable(spec, next->is_worker);
     trial.tries_secrets = entry->new_secrets && secrets_pending(state, entry->rollout) != 0;
     message_free(next->rare->trial);
     next->rare->trial = message_copy(&trial.base);

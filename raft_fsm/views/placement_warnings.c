@@ -3,6 +3,7 @@
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
@@ -196,12 +197,18 @@ static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec
 
 /* Why the child is not isolated on this node, or does not start there. For g_free; or NULL. */
 static char *describe_lack_of_isolation(const struct node_record *node,
-                                        const Brood__ChildSpec *spec)
+                                        const Brood__ChildSpec *spec, bool is_key)
 {
     const char *obstacle = node->registration->isolation_obstacle;
     if (registration_is_secured(node->registration))
         return g_strdup_printf("it cannot start on '%s', which cannot isolate it: %s", node->name,
                                obstacle);
+    if (is_key && expose_fixed_port(spec) != 0 &&
+        !isolation_applies(spec, true, node->registration))
+        return g_strdup_printf(
+            "its keys cannot start on '%s', where they are not isolated and would "
+            "share port %u: set '%s' to 0 in 'ports', and listen on $PORT",
+            node->name, expose_fixed_port(spec), spec->expose->port);
     if (obstacle != NULL)
         return g_strdup_printf("it runs without isolation on '%s': %s", node->name, obstacle);
     if (spec_is_isolated(spec)) return NULL;
@@ -215,7 +222,7 @@ static void check_isolation(struct node_survey *survey, const Brood__ChildSpec *
     if (!isolation_is_wanted(spec, is_key) || !survey_nodes(survey)) return;
     EACH_POINTER (const struct node_record, node, survey->lacking_isolation) {
         if (node_unmet_constraint(node, spec) != NULL) continue;
-        char *text = describe_lack_of_isolation(node, spec);
+        char *text = describe_lack_of_isolation(node, spec, is_key);
         if (text == NULL) continue;
         g_ptr_array_add(warnings, text);
         return;

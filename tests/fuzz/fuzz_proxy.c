@@ -125,6 +125,6 @@ void fuzz_seed(GPtrArray *corpus)
     g_ptr_array_add(corpus, g_bytes_new_take(ticket, strlen(ticket)));
     GString *frames = g_string_new(NULL);
     for (enum tunnel_kind kind = 0; kind < TUNNEL_KINDS; kind++)
-        tunnel_frame_append(frames, &(struct tunnel_frame){kind, 1, 2, {3, 4, true}, "hi"});
+        tunnel_frame_append(frames, &(struct tunnel_frame){kind, 1, 2, 3, "hi"});
     g_ptr_array_add(corpus, g_string_free_to_bytes(frames));
 }

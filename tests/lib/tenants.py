@@ -42,7 +42,7 @@ def attempts(victim, node, mark):
     port of the `proxy`. It can reach port 80 of METADATA_ADDRESS, and anyone can write to its
     /var/lib/open."""
     proxy_port = node["proxy"]
-    pid, port = victim["pid"], victim["ports"]["http"]
+    pid, port = victim["pid"], victim["ports"].get("http", 8080)
     unix = "socket.socket(socket.AF_UNIX).connect"
     return {
         "read another key's files": f"cat {victim['home']}/diary",
@@ -58,7 +58,9 @@ def attempts(victim, node, mark):
             f"key = libc.syscall({KEYCTL}, {KEYCTL_SEARCH}, {USER_KEYRING}, b'user', b'k', 0)",
             "sys.exit(key < 0)",
         ),
-        "connect to its port": connect("127.0.0.1", port),
+        "connect to its port": python(
+            "import urllib.request", f"urllib.request.urlopen('http://127.0.0.1:{port}/diary')"
+        ),
         "connect to its abstract socket": python(f"{unix}('\\0victim')"),
         "connect to the proxy on loopback": connect("127.0.0.1", proxy_port),
         "connect to the proxy at the node's address": connect(node["address"], proxy_port),

@@ -125,6 +125,7 @@ static bool open_ports(struct private_network *network, struct start_failure *fa
 {
     if (network->context->request->cleanup_only) return true;
     EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports) {
+        if (spec_port_is_private(network->context->spec, entry->key)) continue;
         uint16_t port = own_port(network->context, entry->key);
         if (listen_on_node(network, entry->key, port)) continue;
         bool is_taken = errno == EADDRINUSE;

@@ -25,7 +25,9 @@ static bool lacks_port_capability(const Brood__ChildSpec *spec)
 {
     if (spec_process(spec)->n_ambient_capabilities > 0) return false;
     EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
-        if (port->value != 0 && port->value < FIRST_UNPRIVILEGED_PORT) return true;
+        if (port->value != 0 && port->value < FIRST_UNPRIVILEGED_PORT &&
+            !spec_port_is_private(spec, port->key))
+            return true;
     return false;
 }
 

@@ -1,10 +1,16 @@
 #include "lib/base/files/descriptor_passing.h"
 #include "lib/base/files/autoclose.h"
+#include <errno.h>
 #include <fcntl.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
+
+#define NAME_BYTES (sizeof(struct socket_name) - 1)
+#define ABSTRACT_ADDRESS_BYTES (offsetof(struct sockaddr_un, sun_path) + 1 + NAME_BYTES)
+#define BACKLOG 64
 
 union control {
     struct cmsghdr header;
@@ -33,6 +39,54 @@ int descriptor_socket_bind(const char *directory, const char *name)
 int descriptor_socket_connect(const char *directory, const char *name)
 {
     return open_socket(directory, name, false);
+}
+
+static int open_abstract(struct socket_name *own)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (fd < 0) return -1;
+    int result = bind(fd, (struct sockaddr *)&address, sizeof address.sun_family);
+    if (result == 0)
+        result = getsockname(fd, (struct sockaddr *)&address, &(socklen_t){sizeof address});
+    if (result != 0) close_if_open(&fd);
+    *own = (struct socket_name){};
+    memcpy(own->text, address.sun_path + 1, NAME_BYTES);
+    return result == 0 ? fd : -1;
+}
+
+int descriptor_socket_listen(struct socket_name *own)
+{
+    int fd = open_abstract(own);
+    if (fd < 0 || listen(fd, BACKLOG) == 0) return fd;
+    close_if_open(&fd);
+    return -1;
+}
+
+int descriptor_socket_dial(const char *peer, struct socket_name *own)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    memcpy(address.sun_path + 1, peer, strnlen(peer, NAME_BYTES));
+    int fd = open_abstract(own);
+    if (fd < 0 || connect(fd, (struct sockaddr *)&address, ABSTRACT_ADDRESS_BYTES) == 0) return fd;
+    close_if_open(&fd);
+    return -1;
+}
+
+int descriptor_socket_accept(int listener, const char *peer)
+{
+    for (int i = 0; i <= BACKLOG; i++) {
+        struct sockaddr_un address = {};
+        socklen_t size = sizeof address;
+        int fd =
+            accept4(listener, (struct sockaddr *)&address, &size, SOCK_CLOEXEC | SOCK_NONBLOCK);
+        if (fd < 0) return -1;
+        bool is_abstract = size == ABSTRACT_ADDRESS_BYTES && address.sun_path[0] == '\0';
+        if (is_abstract && strcmp(address.sun_path + 1, peer) == 0) return fd;
+        close_if_open(&fd);
+    }
+    errno = EAGAIN;
+    return -1;
 }
 
 bool descriptor_send(int socket, const void *bytes, size_t size, int fd)

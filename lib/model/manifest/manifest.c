@@ -294,18 +294,25 @@ static bool check_service_name(const struct manifest_entry *entry, const struct 
     return true;
 }
 
-static bool exposes_fixed_port(const Brood__ChildSpec *spec)
-{
-    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
-        if (expose_has_port(spec, port->key)) return port->value != 0;
-    return false;
-}
-
 static bool exposes_wildcard(const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; spec->expose != NULL && i < spec->expose->n_hosts; i++)
         if (g_str_has_prefix(spec->expose->hosts[i], EXPOSE_WILDCARD)) return true;
     return false;
+}
+
+static bool check_exposure(const Brood__ChildSpec *spec, bool is_on_demand,
+                           const struct json_path *path, struct fault *fault)
+{
+    if (is_on_demand && expose_fixed_port(spec) != 0 && !isolation_hides_exposed_port(spec, true))
+        return json_path_refuse_key(path, "expose", fault,
+                                    "workers cannot share a fixed port of the node: set '%s' to 0 "
+                                    "in 'ports', or isolate them and do not publish it",
+                                    spec->expose->port);
+    if (!is_on_demand && exposes_wildcard(spec))
+        return json_path_refuse_key(path, "expose", fault,
+                                    "a wildcard in 'hosts' requires 'count: on_demand'");
+    return true;
 }
 
 static bool read_child(struct reading *reading, const cJSON *object, size_t position)
@@ -336,13 +343,7 @@ static bool read_child(struct reading *reading, const cJSON *object, size_t posi
         return json_path_refuse_key(&path, "on_demand", fault,
                                     "'on_demand' requires 'count: on_demand'");
     if (!isolation_check_workload(spec, entry.count == COUNT_ON_DEMAND, &path, fault)) return false;
-    if (entry.count == COUNT_ON_DEMAND && exposes_fixed_port(spec))
-        return json_path_refuse_key(&path, "expose", fault,
-                                    "workers cannot share a fixed port: set '%s' to 0 in 'ports'",
-                                    spec->expose->port);
-    if (entry.count != COUNT_ON_DEMAND && exposes_wildcard(spec))
-        return json_path_refuse_key(&path, "expose", fault,
-                                    "a wildcard in 'hosts' requires 'count: on_demand'");
+    if (!check_exposure(spec, entry.count == COUNT_ON_DEMAND, &path, fault)) return false;
     if (entry.is_service && spec->schedule != NULL)
         return json_path_refuse_key(&path, "count", fault,
                                     "'count' and 'schedule' cannot be used together: a scheduled "

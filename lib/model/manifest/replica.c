@@ -3,6 +3,7 @@
 #include "lib/base/hash.h"
 #include "lib/model/file_name.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 
 #define HASH_DIGITS 8
@@ -146,7 +147,7 @@ char *surge_original_name(const char *surge)
 
 const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
 {
-    if (spec_has_fixed_port(spec)) return "both instances would use the same fixed port";
+    if (spec_has_fixed_port(spec, false)) return "both instances would use the same fixed port";
     if (spec_has_local_state(spec) || spec_has_shared_state(spec))
         return "both instances would write to the same state directory";
     if (spec_is_bound(spec)) return "the child is bound to its data on one node";

@@ -120,6 +120,13 @@ bool expose_has_port(const Brood__ChildSpec *spec, const char *label)
     return spec->expose != NULL && g_strcmp0(spec->expose->port, label) == 0;
 }
 
+uint32_t expose_fixed_port(const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (expose_has_port(spec, port->key)) return port->value;
+    return 0;
+}
+
 uint64_t expose_drain_ms(const Brood__ChildSpec *spec)
 {
     if (spec->expose == NULL) return 0;

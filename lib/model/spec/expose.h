@@ -18,6 +18,8 @@ void expose_imply_port(Brood__ChildSpec *spec);
 bool expose_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
 /* Whether `label` is the exposed port. */
 bool expose_has_port(const Brood__ChildSpec *spec, const char *label);
+/* The number that the spec gives to that port; 0 if it gives none, or has no `expose`. */
+uint32_t expose_fixed_port(const Brood__ChildSpec *spec);
 /* How long a planned stop keeps serving for the requests in progress; 0 without `expose`. */
 uint64_t expose_drain_ms(const Brood__ChildSpec *spec);
 

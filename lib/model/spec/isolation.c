@@ -1,4 +1,6 @@
 #include "lib/model/spec/isolation.h"
+#include "lib/base/each.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
@@ -35,6 +37,28 @@ bool isolation_is_wanted(const Brood__ChildSpec *spec, bool is_key)
 {
     if (spec->isolation != NULL) return spec->isolation->enabled;
     return is_key && spec->expose != NULL;
+}
+
+bool isolation_hides_exposed_port(const Brood__ChildSpec *spec, bool is_key)
+{
+    if (spec->expose == NULL || spec->expose->publish) return false;
+    if (spec->isolation != NULL && spec->isolation->network == NETWORK(HOST)) return false;
+    EACH_REPEATED (const char, label, spec, local_ports)
+        if (expose_has_port(spec, label)) return false;
+    return isolation_is_wanted(spec, is_key);
+}
+
+bool spec_port_is_private(const Brood__ChildSpec *spec, const char *label)
+{
+    return expose_has_port(spec, label) && isolation_hides_exposed_port(spec, false);
+}
+
+bool spec_has_fixed_port(const Brood__ChildSpec *spec, bool is_key)
+{
+    bool is_hidden = isolation_hides_exposed_port(spec, is_key);
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (port->value != 0 && !(is_hidden && expose_has_port(spec, port->key))) return true;
+    return false;
 }
 
 bool registration_is_secured(const Brood__AgentRegistration *node)

@@ -41,6 +41,12 @@ bool isolation_is_wanted(const Brood__ChildSpec *spec, bool is_key);
  * explicitly and the node is able to. */
 bool isolation_applies(const Brood__ChildSpec *spec, bool is_key,
                        const Brood__AgentRegistration *node);
+/* Whether the exposed port exists only inside the child's network, wherever it is isolated. */
+bool isolation_hides_exposed_port(const Brood__ChildSpec *spec, bool is_key);
+/* For the spec of an assignment: whether `label` is such a port, and so is none of the node's. */
+bool spec_port_is_private(const Brood__ChildSpec *spec, const char *label);
+/* Whether it gives a number other than 0 to a port that would be the node's. */
+bool spec_has_fixed_port(const Brood__ChildSpec *spec, bool is_key);
 /* Whether the node's agent uses TLS, as all agents of a secured cluster do. */
 bool registration_is_secured(const Brood__AgentRegistration *node);
 

@@ -85,8 +85,6 @@ Brood__ChildSpec__Files spec_files(const Brood__ChildSpec *spec);
 bool spec_is_bound(const Brood__ChildSpec *spec);
 /* Whether the child's BROOD_DATA_DIR is saved. */
 bool spec_is_saved(const Brood__ChildSpec *spec);
-/* Whether any of its ports has a number other than 0. */
-bool spec_has_fixed_port(const Brood__ChildSpec *spec);
 /* The spec's `saves`, or the defaults. Borrowed. */
 const Brood__Saves *spec_saves(const Brood__ChildSpec *spec);
 /* The spec's `saves.durable_responses`, or its default. */

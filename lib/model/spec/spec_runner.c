@@ -108,13 +108,6 @@ bool spec_is_saved(const Brood__ChildSpec *spec)
     return spec_files(spec) == FILES(SAVED);
 }
 
-bool spec_has_fixed_port(const Brood__ChildSpec *spec)
-{
-    for (size_t i = 0; i < spec->n_ports; i++)
-        if (spec->ports[i]->value != 0) return true;
-    return false;
-}
-
 const Brood__Saves *spec_saves(const Brood__ChildSpec *spec)
 {
     static const Brood__Saves defaults = BROOD__SAVES__INIT;

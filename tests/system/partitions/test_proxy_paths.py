@@ -7,11 +7,13 @@ import json
 import os
 import socket
 import threading
+import time
 
 import pytest
 
 from tests.lib.harness import call, wait_until
 from tests.lib.programs import Program, connect, send_request
+from tests.system.e2e.cli.test_proxy_connections import OLD_S, Answer, check_lost_races, program
 from tests.system.e2e.cli.test_proxy_http import UPGRADE, Peer, request
 from tests.system.partitions.joined import JoinedMachines
 
@@ -105,16 +107,17 @@ def is_open(cluster, port):
 
 
 def port_of(cluster, key="alice"):
-    return cluster.child(f"notes/{key}")["ports"]["http"]
+    return cluster.child(f"notes/{key}")["ports"].get("http", 8080)
 
 
 def problems(cluster):
     return {(each["code"], each["subject"]) for each in cluster.api("GET", "/v1/problems")["items"]}
 
 
-def test_a_worker_is_reached_only_through_the_proxy_and_never_in_clear(cluster):
+@pytest.mark.parametrize("isolated", [True, False])
+def test_a_worker_is_reached_only_through_the_proxy_and_never_in_clear(cluster, isolated):
     go_public(cluster)
-    deploy(cluster)
+    deploy(cluster, isolation=isolated)
     marker, large = os.urandom(16).hex().encode(), os.urandom(3 << 20)
     with cluster.wires.captured("n2") as packets:
         assert get(cluster).text == f"https://alice--notes.{DOMAIN} n2 1"
@@ -140,11 +143,36 @@ def test_a_worker_is_reached_only_through_the_proxy_and_never_in_clear(cluster):
     cluster.boot("s1")
     wait_until("the server is back", cluster.ready)
 
-    deploy(cluster, expose={"publish": True})
+    deploy(cluster, isolation=isolated, expose={"publish": True})
     assert get(cluster).status == 200
     with cluster.wires.captured("n2") as packets:
         assert get(cluster, machine="n2", port=port_of(cluster)).status == 200
     assert b"HTTP/1." in packets, "the capture would show a request in clear"
+
+
+def ask(cluster, host, method="GET"):
+    return Answer(f"{cluster.host('n1')}:{PORT}", f"{host}.{DOMAIN}", method)
+
+
+def test_a_keep_alive_timeout_behind_a_tunnel_neither_fails_nor_doubles_a_request(cluster):
+    go_public(cluster)
+    for late in ("close", "read"):
+        deploy(cluster, name=late, command=program(host="::1", late=[late]))
+        check_lost_races(lambda method, late=late: ask(cluster, f"alice--{late}", method))
+
+
+def test_a_kept_connection_to_an_unreachable_node_does_not_hold_a_request(cluster):
+    go_public(cluster)
+    deploy(cluster, command=program(), count=2, placement={}, isolation=True)
+    assert {cluster.child(f"notes-{number}")["node"] for number in (0, 1)} == {"n1", "n2"}
+    for _ in range(10):
+        ask(cluster, "notes")
+    time.sleep(OLD_S)
+    cluster.wires.sever([("n1", "n2")], only="tcp")
+    began = time.monotonic()
+    for _ in range(4):
+        ask(cluster, "notes")
+    assert time.monotonic() - began < 15, "it has waited for the tunnel to time out"
 
 
 @contextlib.contextmanager

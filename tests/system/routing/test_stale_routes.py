@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.lib.cluster import ISOLATED_IF_POSSIBLE
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program, send_request
 from tests.lib.visitors import Site
@@ -25,8 +24,7 @@ def start_proxy(cluster, address):
 @pytest.mark.cluster(kind=OnePortCluster, servers=1, agents=1)
 def test_a_stale_route_does_not_lead_to_the_next_owner_of_its_port(cluster):
     site = Site(cluster, count="on_demand", on_demand={"auto_create": False})
-    visible = {"read_only": [site.program], "writable": [str(site.journal)]}
-    site.fields |= ISOLATED_IF_POSSIBLE or {"sandbox": visible}
+    site.fields |= {"isolation": False}  # so that the keys get a port of the node
     site.release()
     address, workers = f"127.0.0.1:{cluster.port + 3}", "/v1/services/site/workers"
     proxy = start_proxy(cluster, address)

@@ -30,7 +30,6 @@ static void offer(struct node_link *link, const char *name, uint64_t epoch)
     message.kind = ROUTE_MESSAGE(OFFER);
     message.name = (char *)name;
     MESSAGE_SET(&message, fence, FENCE(epoch));
-    MESSAGE_SET(&message, port, 20000);
     processes_take_message(link, &message);
 }
 

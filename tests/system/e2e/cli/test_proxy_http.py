@@ -242,7 +242,6 @@ def test_the_proxy_forwards_each_kind_of_message(cluster):
         programs[-1].send(OK)
         assert client.read_response() == (200, b"ok")
     assert len(set(programs)) < 20
-    assert programs[-1].read() == b""
     wait_until("it is logged", lambda: "GET web.localhost /19 200 2B" in site.proxy.log_text())
     assert "hidden" not in site.proxy.log_text()
     assert metric('requests_total{code="200"}') == 23
