@@ -1,5 +1,6 @@
 #include "cli/command.h"
 #include "cli/options/config_file.h"
+#include "cli/standard_streams.h"
 #include "lib/base/error.h"
 #include "lib/model/human.h"
 #include "lib/model/json/json.h"
@@ -10,7 +11,6 @@
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
-#include <wchar.h>
 
 /* ---------------------------------------------------------------- options */
 
@@ -137,7 +137,7 @@ void command_record_problem(const cJSON *problem)
 
 int command_finish(int exit_code)
 {
-    bool silent = fwide(stdout, 0) == 0; /* a stream has no orientation until it is written to */
+    bool silent = !standard_output_is_used();
     if (exit_code != EXIT_DONE && global_options.output == OUTPUT_JSON && silent &&
         first_problem != NULL) {
         cJSON_ReplaceItemInObject(first_problem, "exit_code", cJSON_CreateNumber(exit_code));

@@ -73,6 +73,7 @@ cli_libcli_a_SOURCES = \
 	cli/output/show.c cli/output/show.h \
 	cli/output/supervisor_text.c cli/output/supervisor_text.h \
 	cli/output/table.c cli/output/table.h \
+	cli/output/terminal_filter.c cli/output/terminal_filter.h \
 	cli/output/usage_text.c cli/output/usage_text.h \
 	cli/wait/job.c cli/wait/job.h \
 	cli/wait/job_output.c cli/wait/job_output.h \

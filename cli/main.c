@@ -198,6 +198,7 @@ static int run_command_line(int argc, char **argv)
 int main(int argc, char **argv)
 {
     standard_streams_reserve();
+    standard_streams_protect();
     log_init();
     int exit_code = run_command_line(argc, argv);
     /* Otherwise `brood export >backup.yaml` would succeed on a full disk. */

@@ -1,4 +1,5 @@
 #include "cli/standard_streams.h"
+#include "cli/output/terminal_filter.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>
@@ -9,6 +10,14 @@
 #include <sys/stat.h>
 #include <termios.h>
 #include <unistd.h>
+#include <wchar.h>
+
+/* By descriptor. */
+static struct protected_stream {
+    FILE *file; /* NULL: it is not a terminal */
+    struct terminal_filter filter;
+    bool is_used;
+} protected_streams[STDERR_FILENO + 1];
 
 static struct termios original_mode;
 static volatile sig_atomic_t is_raw;
@@ -61,6 +70,74 @@ bool standard_stream_write(int fd, const char *bytes, size_t size)
         else if (errno != EINTR) return false;
     }
     return true;
+}
+
+bool standard_stream_write_filtered(int fd, const char *bytes, size_t size)
+{
+    struct protected_stream *stream = &protected_streams[fd];
+    if (stream->file == NULL) return standard_stream_write(fd, bytes, size);
+    g_autoptr(GString) text = g_string_sized_new(size);
+    terminal_filter_feed(&stream->filter, bytes, size, text);
+    stream->is_used = true;
+    return standard_stream_write(fd, text->str, text->len);
+}
+
+static ssize_t on_protected_write(void *fd, const char *bytes, size_t size)
+{
+    return standard_stream_write_filtered(GPOINTER_TO_INT(fd), bytes, size) ? (ssize_t)size : 0;
+}
+
+/* Writes all that is buffered or held back, and then `text` as it is. */
+static void write_past_filter(int fd, const char *text)
+{
+    struct protected_stream *stream = &protected_streams[fd];
+    g_autoptr(GString) all = g_string_new(NULL);
+    fflush(stream->file);
+    terminal_filter_finish(&stream->filter, all);
+    g_string_append(all, text);
+    stream->is_used |= all->len > 0;
+    standard_stream_write(fd, all->str, all->len);
+}
+
+static void finish_protected_streams(void)
+{
+    for (int fd = STDOUT_FILENO; fd <= STDERR_FILENO; fd++)
+        if (protected_streams[fd].file != NULL) write_past_filter(fd, "");
+}
+
+static FILE *protect(FILE *original, int buffering)
+{
+    int fd = fileno(original);
+    if (!isatty(fd)) return original;
+    FILE *file =
+        fopencookie(GINT_TO_POINTER(fd), "w", (cookie_io_functions_t){.write = on_protected_write});
+    if (file == NULL) g_error("cannot open the standard streams: out of memory");
+    setvbuf(file, NULL, buffering, 0);
+    protected_streams[fd].file = file;
+    return file;
+}
+
+void standard_streams_protect(void)
+{
+    stdout = protect(stdout, _IOLBF); /* glibc allows this */
+    stderr = protect(stderr, _IONBF);
+    atexit(finish_protected_streams);
+}
+
+bool standard_output_is_used(void)
+{
+    const struct protected_stream *stream = &protected_streams[STDOUT_FILENO];
+    /* An ordinary stream has no orientation until it is written to. */
+    if (stream->file == NULL) return fwide(stdout, 0) != 0;
+    fflush(stdout);
+    return stream->is_used;
+}
+
+void terminal_print(FILE *stream, const char *text)
+{
+    int fd = stream == stdout ? STDOUT_FILENO : STDERR_FILENO;
+    if (protected_streams[fd].file == stream) write_past_filter(fd, text);
+    else fputs(text, stream);
 }
 
 bool terminal_is_interactive(void)

@@ -135,7 +135,11 @@ static void on_message(const struct exec_message *message, void *data)
         return;
     }
     int fd = message->channel == EXEC_STDOUT ? STDOUT_FILENO : STDERR_FILENO;
-    if (standard_stream_write(fd, message->bytes, message->size)) return;
+    /* A command that was given a terminal needs to control it. */
+    bool is_written = session->has_terminal
+                          ? standard_stream_write(fd, message->bytes, message->size)
+                          : standard_stream_write_filtered(fd, message->bytes, message->size);
+    if (is_written) return;
     if (errno != EPIPE) {
         fail(session, EXIT_FAILED, "cannot write the command's output", g_strerror(errno));
         return;

@@ -7,6 +7,7 @@
 #include "cli/output/show.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "cli/standard_streams.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
@@ -347,7 +348,7 @@ static void print_differences(const struct differences *differences)
         enum plan_style style = terminal_has_colours() ? PLAN_COLOURED : PLAN_PLAIN;
         g_autofree char *text = plan_text(report, differences->supervisor_diffs,
                                           global_options.markdown ? PLAN_MARKDOWN : style);
-        fputs(text, stdout);
+        terminal_print(stdout, text);
     }
 }
 

@@ -8,6 +8,7 @@
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
+#include "cli/standard_streams.h"
 #include "lib/model/json/yaml.h"
 #include "lib/model/spec/spec.h"
 #include <stdio.h>
@@ -327,8 +328,8 @@ static int print_table(struct api *api, struct pass *pass)
     table_sort(pass->table);
     g_autofree char *text =
         table_format(pass->table, terminal_has_colours(), wide ? 0 : terminal_width());
-    if (options.watch && terminal_has_colours()) fputs("\033[H\033[2J\033[3J", stdout);
-    fputs(text, stdout);
+    if (options.watch && terminal_has_colours()) terminal_print(stdout, "\033[H\033[2J\033[3J");
+    terminal_print(stdout, text);
     warn_of_mixed(api, pass);
     if (options.watch && !terminal_has_colours()) putchar('\n');
     return EXIT_DONE;

@@ -3,6 +3,7 @@
 #include "cli/output/release_text.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
+#include "cli/standard_streams.h"
 #include "lib/base/each.h"
 #include "lib/base/exit_text.h"
 #include "lib/model/advice.h"
@@ -61,7 +62,7 @@ unsigned state_colour(const char *state)
 void show_table(struct table *table)
 {
     g_autofree char *text = table_format(table, terminal_has_colours(), terminal_width());
-    fputs(text, stdout);
+    terminal_print(stdout, text);
     table_free(table);
 }
 

@@ -3,6 +3,7 @@
 #include "cli/output/columns.h"
 #include "cli/output/field_text.h"
 #include "cli/output/table.h"
+#include "cli/standard_streams.h"
 #include "cli/wait/job_output.h"
 #include "cli/wait/wait.h"
 #include "lib/model/advice.h"
@@ -117,7 +118,7 @@ static bool has_bar(void)
 
 static void erase_bar(void)
 {
-    if (has_bar()) fputs("\r\033[K", stdout);
+    if (has_bar()) terminal_print(stdout, "\r\033[K");
 }
 
 void rollout_log_free(struct rollout_log *log)
@@ -240,8 +241,10 @@ static void draw_bar(const Brood__Rollout *rollout)
         break;
     }
     /* With wrapping off, the terminal cuts the line at its own width. */
-    printf("\033[?7l%s [%s] %u/%u %s\033[?7h", rollout->id, bar, done, total,
+    terminal_print(stdout, "\033[?7l");
+    printf("%s [%s] %u/%u %s", rollout->id, bar, done, total,
            current != NULL ? current : text_or(rollout->status_text, ""));
+    terminal_print(stdout, "\033[?7h");
 }
 
 /* ---------------------------------------------------------------- its steps */

@@ -1,6 +1,7 @@
 #include "cli/wait/wait.h"
 #include "cli/command.h"
 #include "cli/output/table.h"
+#include "cli/standard_streams.h"
 #include "lib/base/message.h"
 #include "lib/model/human.h"
 #include <stdio.h>
@@ -75,7 +76,7 @@ struct status_line {
 
 static void erase_status(struct status_line *line)
 {
-    if (line->is_drawn) fputs("\r\033[K", stderr);
+    if (line->is_drawn) terminal_print(stderr, "\r\033[K");
     line->is_drawn = false;
 }
 
@@ -86,7 +87,9 @@ static void show_status(struct status_line *line, const Brood__Verdict *verdict)
                     *time = human_format_duration(waited_ms);
     line->is_drawn = terminal_has_colours() && isatty(STDERR_FILENO);
     if (line->is_drawn) {
-        fprintf(stderr, "\033[?7lwaiting (%s): %s\033[?7h", time, detail); /* without wrapping */
+        /* With wrapping off, the terminal cuts the line at its own width. */
+        g_autofree char *text = g_strdup_printf("\033[?7lwaiting (%s): %s\033[?7h", time, detail);
+        terminal_print(stderr, text);
     } else if (waited_ms >= line->next_ms) {
         fprintf(stderr, "waiting (%s): %s\n", time, detail);
         line->next_ms = waited_ms + MIN(waited_ms, LAST_PAUSE_MS);

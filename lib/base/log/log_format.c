@@ -33,8 +33,13 @@ size_t log_format_line(const struct log_format *format, enum log_level level, co
         at = stpcpy(line + UTC_SIZE - 1, " ");
     }
     at = stpcpy(stpcpy(at, format->program), names[level]);
-    for (size_t i = 0; i < size && at < line + capacity - 1; i++)
-        *at++ = (unsigned char)text[i] < ' ' ? ' ' : text[i];
+    const unsigned char *bytes = (const unsigned char *)text;
+    for (size_t i = 0; i < size && at < line + capacity - 1; i++) {
+        /* The controls U+0080 to U+009F, which terminals obey too. */
+        bool is_c1 = bytes[i] == 0xc2 && i + 1 < size && (bytes[i + 1] & 0xe0) == 0x80;
+        *at++ = is_c1 || bytes[i] < ' ' ? ' ' : text[i];
+        if (is_c1) i++;
+    }
     *at++ = '\n';
     return (size_t)(at - line);
 }

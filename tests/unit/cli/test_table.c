@@ -1,5 +1,6 @@
 #include "cli/output/show.h"
 #include "cli/output/table.h"
+#include "cli/output/terminal_filter.h"
 #include "tests/unit/cli/suites.h"
 #include <glib.h>
 
@@ -66,6 +67,46 @@ START_TEST(nothing_in_a_cell_can_drive_the_terminal)
 {
     g_autofree char *text = text_for_terminal("a\033[31mb\nc\td\xff\x7f\u202e");
     ck_assert_str_eq(text, "a\uFFFD[31mb c d\uFFFD\uFFFD\uFFFD");
+}
+END_TEST
+
+static char *filter_in_pieces(const char *bytes, size_t size, size_t piece)
+{
+    struct terminal_filter filter = {0};
+    GString *output = g_string_new(NULL);
+    for (size_t at = 0; at < size; at += piece)
+        terminal_filter_feed(&filter, bytes + at, MIN(piece, size - at), output);
+    terminal_filter_finish(&filter, output);
+    return g_string_free(output, false);
+}
+
+START_TEST(a_stream_is_filtered_alike_wherever_it_is_split)
+{
+    static const char bytes[] = "\033[1;31mré\033[0m\t€\r\n\033[2J\033]8;;\a\rb\0\x9b\xc2\x9b\u202e"
+                                "\u200d\xe2\x82!\xe2\0\033\033[m\033[3";
+    for (size_t piece = 1; piece < sizeof bytes; piece++) {
+        g_autofree char *text = filter_in_pieces(bytes, sizeof bytes - 1, piece);
+        ck_assert_str_eq(text, "ré\t€\n\\x1b[2J\\x1b]8;;\\x07\\rb\\x00\\x9b\\u009b\\u202e"
+                               "\u200d\\xe2\\x82!\\xe2\\x00\\x1b\\x1b[3");
+    }
+}
+END_TEST
+
+START_TEST(no_random_stream_yields_a_control_character)
+{
+    static const char alphabet[] = "\033\033[[1111111111;m\r\n\0\x7f\x80\x9b\xc2\xe2\xae\xf0\xfc";
+    g_autoptr(GRand) random = g_rand_new_with_seed(1);
+    for (int round = 0; round < 2000; round++) {
+        char bytes[100];
+        memset(stpcpy(bytes, "\033["), '1', sizeof bytes - 2);
+        for (size_t i = (size_t)round % sizeof bytes; i < sizeof bytes; i++)
+            bytes[i] = alphabet[g_rand_int_range(random, 0, sizeof alphabet - 1)];
+        g_autofree char *text = filter_in_pieces(bytes, sizeof bytes, 7);
+        bool is_clean = g_utf8_validate(text, -1, NULL);
+        for (const char *at = text; is_clean && *at != '\0'; at = g_utf8_next_char(at))
+            is_clean = *at == '\n' || !g_unichar_iscntrl(g_utf8_get_char(at));
+        ck_assert_msg(is_clean, "round %d", round);
+    }
 }
 END_TEST
 
@@ -153,6 +194,8 @@ Suite *table_suite(void)
     tcase_add_test(all, wide_letters_take_two_columns);
     tcase_add_test(all, the_last_column_is_cut_at_the_screen);
     tcase_add_test(all, nothing_in_a_cell_can_drive_the_terminal);
+    tcase_add_test(all, a_stream_is_filtered_alike_wherever_it_is_split);
+    tcase_add_test(all, no_random_stream_yields_a_control_character);
     tcase_add_test(all, maps_and_words_are_written_on_one_line);
     tcase_add_test(all, an_event_is_a_line);
     tcase_add_test(all, problem_states_sort_first);
