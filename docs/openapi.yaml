@@ -1632,7 +1632,7 @@ paths:
       operationId: queryProxyRoutes
       tags: ["services"]
       summary: "Find the exposed processes"
-      description: "For `brood proxy`. Returns the workloads that the token may `call`, the present nodes of the workers that the request names, and tickets for the agents. Nothing is written to the log."
+      description: "For `brood proxy`. Returns the workloads that the token may `visit`, the present nodes of the workers that the request names, and tickets for the agents. Nothing is written to the log."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/pretty"}
@@ -2091,7 +2091,7 @@ paths:
       operationId: wakeWorker
       tags: ["services"]
       summary: "Create or wake a worker, and return its address"
-      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has counted the request as use. 503 if it cannot start; the next request tries again. 429 if a limit of `on_demand` is reached."
+      description: "For a service with `count: on_demand`. Waits until the worker is ready, and its agent has counted the request as use. 503 if it cannot start; the next request tries again. 429 if a limit of `on_demand` is reached. Requires the right `call`; `visit` is enough for an exposed service, with `async` and `visitor` and without a body."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
@@ -4803,6 +4803,7 @@ components:
       additionalProperties: false
       properties:
         read: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `read`.", "example": "all"}
+        visit: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `visit`. With `all`, the child may use its node's proxy.", "example": "all"}
         call: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `call`.", "example": "all"}
         operate: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `operate`.", "example": "all"}
         deploy: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `deploy`, without any allowed user.", "example": "all"}
@@ -6488,7 +6489,7 @@ components:
       type: "object"
       additionalProperties: false
       properties:
-        labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings. Replaces all labels except `arch` and `os`; an empty map removes them. On a cluster without tokens, this lasts only until the agent is started with different ones."}
+        labels: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Map of strings. Replaces all labels except `arch`, `os` and `server`; an empty map removes them. On a cluster without tokens, this lasts only until the agent is started with different ones."}
         eligible: {"type": "boolean", "description": "false cordons the node. true uncordons it, which also ends a drain."}
         weight: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "Replaces the agent's weight. On a cluster without tokens, this lasts only until the agent registers again."}
     NodeRemoval:
@@ -7036,7 +7037,7 @@ components:
       required: ["right", "scope"]
       additionalProperties: false
       properties:
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "visit"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`, and `visit` is part of `call`."}
         scope: {"type": "string", "pattern": "^(all|(application|group|prefix):[a-z0-9._-]+)$"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `default` allows specs without one, and `root` allows any spec."}
     Run:
@@ -7381,9 +7382,10 @@ components:
       type: "object"
       nullable: true
       description: "The rights of a child's own token. Each value is a scope: `all`, `application:NAME`, `group:NAME` or `prefix:TEXT`."
-      required: ["read", "call", "operate", "deploy"]
+      required: ["read", "visit", "call", "operate", "deploy"]
       properties:
         read: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `read`."}
+        visit: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `visit`. With `all`, the child may use its node's proxy."}
         call: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `call`."}
         operate: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `operate`."}
         deploy: {"type": "string", "maxLength": 80, "nullable": true, "description": "The scope of the right `deploy`, without any allowed user."}
@@ -7689,7 +7691,7 @@ components:
       type: "object"
       required: ["right", "scope", "users"]
       properties:
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`."}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "visit"], "description": "Each of the first four rights includes those before it. `read` includes `metrics`, and `admin` includes `backup`. `metrics` and `backup` include no other right, and require the scope `all`. `call` is part of `operate`, and `visit` is part of `call`."}
         scope: {"type": "string"}
         users: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "For `deploy`, and for `admin` in a scope other than `all`: the values of `user` that its specs may have. `default` allows specs without one, and `root` allows any spec."}
     StoredSandbox:

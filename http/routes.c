@@ -114,7 +114,7 @@ static const struct route rows[] = {
     ROUTE(GET, CHILD "/events", READ, CHILD, children_events, WATCHES(CHILD),
           .parameters = {"after", "limit"}),
 
-    ROUTE_AT(HERE, POST, "/v1/proxy/routes", CALL, EACH, exposed_post, .is_routine = true),
+    ROUTE_AT(HERE, POST, "/v1/proxy/routes", VISIT, EACH, exposed_post, .is_routine = true),
 
     ROUTE(GET, "/v1/applications", READ, EACH, applications_list, .interest = applications_interest,
           .parameters = {"application", "jobs", "removed", PAGES}),
@@ -139,7 +139,7 @@ static const struct route rows[] = {
     ROUTE(GET, SERVICE "/workers", READ, CHILD, keys_list, .interest = service_interest,
           .parameters = {"removed", PAGES}),
     ROUTE(GET, WORKER, READ, CHILD, keys_get, .interest = service_interest),
-    ROUTE(PUT, WORKER, CALL, CHILD, workers_put, .wakes_worker = true, .servers_too = true,
+    ROUTE(PUT, WORKER, VISIT, CHILD, workers_put, .wakes_worker = true, .servers_too = true,
           .goal = GOAL_READY,
           .parameters = {"timeout_ms", "async", "since", "undelivered", "visitor", "undo_removal"}),
     ROUTE(DELETE, WORKER, OPERATE, CHILD, workers_delete, .goal = GOAL_REMOVED,

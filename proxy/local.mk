@@ -1,6 +1,7 @@
 # proxy: routes HTTP requests to workers and replicas. decide/ is pure.
 noinst_LIBRARIES += proxy/libproxy.a
 proxy_libproxy_a_SOURCES = \
+	proxy/visitor_filter.c proxy/visitor_filter.h \
 	proxy/decide/cause.c proxy/decide/cause.h proxy/decide/causes.h \
 	proxy/decide/forwarding.c proxy/decide/forwarding.h \
 	proxy/decide/response_hold.c proxy/decide/response_hold.h \

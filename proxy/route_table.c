@@ -451,18 +451,12 @@ static void on_withdrawn(struct route *route, const char *name, void *data)
 
 /* ------------------------------------------------------------------ requests */
 
-static const char *domain_of(const struct routes *routes)
-{
-    return routes->options.domain != NULL ? routes->options.domain
-                                          : server_view_domain(routes->view);
-}
-
 /* Sets `*key` to a part of `host`, or to NULL. The proxy's domain has precedence. */
 static const Brood__RouteWorkload *find_workload(const struct routes *routes, char *host,
                                                  const char **key)
 {
     const char *name;
-    if (expose_split_host(host, domain_of(routes), &name, key))
+    if (expose_split_host(host, server_view_domain(routes->view), &name, key))
         return server_view_workload(routes->view, name);
     *key = NULL;
     const Brood__RouteWorkload *workload = server_view_host(routes->view, host);
@@ -622,7 +616,7 @@ static void on_listed(void *data)
     }
     if (routes->is_loaded || server_view_domain(routes->view) == NULL) return;
     routes->is_loaded = true;
-    routes->options.loaded(domain_of(routes), routes->options.data);
+    routes->options.loaded(server_view_domain(routes->view), routes->options.data);
 }
 
 static void on_answered(const Brood__Routes *answer, void *data)

@@ -17,7 +17,6 @@ struct routes_options {
     uv_loop_t *loop;
     struct client *client;
     struct endpoints *endpoints;
-    const char *domain; /* in lower case; NULL: that of the cluster */
     void *data;
     void (*loaded)(const char *domain, void *data); /* once, after the API has responded */
 };

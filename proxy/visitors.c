@@ -61,6 +61,7 @@ struct visitor {
     enum phase phase;
     struct tcp_socket *client; /* its timeout is that of the phase */
     char peer[INET6_ADDRSTRLEN];
+    enum cause refusal; /* of all its requests */
     bool is_trusted, is_for_metrics;
     struct http_reader request, response;
     struct exchange exchange;
@@ -115,7 +116,9 @@ static void log_access(const struct visitor *visitor)
     const char *name = exchange->target.name[0] != '\0' ? exchange->target.name : NULL;
     char line[2 * LOGGED_PATH_BYTES];
     g_strlcpy(line, visitor->peer, sizeof line);
-    proxy_find_client(visitor->all->trusted_proxies, request->values[HEADER_FORWARDED_FOR], line);
+    if (visitor->is_trusted)
+        proxy_find_client(visitor->all->trusted_proxies, request->values[HEADER_FORWARDED_FOR],
+                          line);
     char *at = put_word(line + strlen(line), request->method, LIMIT_NAME_SIZE);
     at = put_word(at, request->values[HEADER_HOST], ADDRESS_HOST_SIZE);
     at = put_word(at, path, path != NULL ? MIN(strcspn(path, "?"), LOGGED_PATH_BYTES) : 0);
@@ -305,6 +308,7 @@ static enum cause admit_request(struct visitor *visitor)
         return CAUSE_INVALID_REQUEST;
     if (visitor->is_for_metrics)
         return g_strcmp0(destination->path, "/metrics") == 0 ? CAUSE_NONE : CAUSE_UNKNOWN_HOST;
+    if (visitor->refusal != CAUSE_NONE) return visitor->refusal;
     /* A front proxy sets the key header after a login, which must not be avoidable. */
     return destination->key != NULL && !visitor->is_trusted ? CAUSE_UNTRUSTED_KEY : CAUSE_NONE;
 }
@@ -752,7 +756,11 @@ void visitors_add(struct visitors *visitors, int fd, bool is_for_metrics)
     visitor->all = visitors;
     visitor->client = client;
     visitor->is_for_metrics = is_for_metrics;
-    visitor->is_trusted = g_strv_contains(visitors->trusted_proxies, visitor->peer);
+    bool is_listed = g_strv_contains(visitors->trusted_proxies, visitor->peer);
+    if (visitors->filter != NULL && !is_for_metrics)
+        visitor->refusal =
+            visitor_filter_judge(visitors->filter, fd, is_listed || visitors->is_public);
+    visitor->is_trusted = is_listed && visitor->refusal == CAUSE_NONE;
     visitor->routing = (struct route_request){.done = on_route_outcome, .data = visitor};
     client->changed = advance;
     client->data = client->link.data = visitor;

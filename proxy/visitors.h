@@ -6,16 +6,19 @@
 #include "proxy/decide/shutdown_plan.h"
 #include "proxy/decide/traffic.h"
 #include "proxy/route_table.h"
+#include "proxy/visitor_filter.h"
 
 /* The owner sets the first group of members, which are borrowed, and zeroes the others. */
 struct visitors {
     uv_loop_t *loop;
     struct routes *routes;
+    struct visitor_filter *filter;      /* NULL: everybody is admitted */
     const char *key_header;             /* NULL: the key is part of the host name */
     const char *const *trusted_proxies; /* as for proxy_find_client */
     uint64_t timeout_ms;                /* positive; for workloads that have none */
     uint64_t connections_max;
     struct upstream_budget kept; /* the owner sets only its limit */
+    bool is_public; /* the filter admits all other machines, and not only `trusted_proxies` */
     bool has_access_log;
 
     struct traffic traffic;

@@ -4,8 +4,8 @@
 import {applicationOf, element, setText} from './format.js';
 import {fetchWithRetries} from './overload.js';
 
-// Each includes those before it. The rights `call`, `metrics` and `backup` allow nothing on this
-// page.
+// Each includes those before it. The rights `call`, `visit`, `metrics` and `backup` allow nothing
+// on this page.
 const rights = ['read', 'operate', 'deploy', 'admin'];
 const timeout_ms = 10000;
 let rules = [];

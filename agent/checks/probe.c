@@ -4,6 +4,7 @@
 #include "agent/processes/port_listener.h"
 #include "lib/base/deadline.h"
 #include "lib/base/files/autoclose.h"
+#include "lib/base/proc/socket_owner.h"
 #include "lib/base/threads/resolver.h"
 #include <errno.h>
 #include <string.h>
@@ -299,6 +300,17 @@ static int open_private_socket(struct probe *probe, int family)
     return failed;
 }
 
+/* The same in the node's network. */
+static int open_node_socket(struct probe *probe, int family)
+{
+    int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) return -errno;
+    socket_disown(fd);
+    int failed = uv_tcp_open(&probe->tcp, fd);
+    if (failed != 0) close(fd);
+    return failed;
+}
+
 static void attempt(struct probe *probe)
 {
     struct sockaddr_storage address;
@@ -308,7 +320,8 @@ static void attempt(struct probe *probe)
         report_no_connection(probe);
         return;
     }
-    int failed = probe->runner != 0 ? open_private_socket(probe, address.ss_family) : 0;
+    int failed = probe->runner != 0 ? open_private_socket(probe, address.ss_family)
+                                    : open_node_socket(probe, address.ss_family);
     if (failed == 0)
         failed = uv_tcp_connect(&probe->connect, &probe->tcp, (const struct sockaddr *)&address,
                                 on_connected);

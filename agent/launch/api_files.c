@@ -7,7 +7,9 @@
 #include "lib/base/handles.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/job_pool.h"
+#include "lib/httpd/listener.h"
 #include "lib/model/auth/child_token.h"
+#include "lib/model/auth/token_rules.h"
 #include "lib/model/file_name.h"
 #include "lib/model/manifest/replica.h"
 #include <inttypes.h>
@@ -36,6 +38,7 @@ struct api_files {
     const struct session *session;
     struct child_token_keys keys;
     GHashTable *tokens;               /* a child's name → the path of its token */
+    GHashTable *visitors;             /* the name of one that may use the proxy → its mark */
     uv_timer_t timer;                 /* runs while there are tokens */
     struct listener_store *listeners; /* NULL until the first token */
     struct job_pool *pool;
@@ -140,6 +143,46 @@ static void on_timer(uv_timer_t *timer)
     if (shared != NULL) job_pool_submit(files->pool, write_shared, on_written, shared);
 }
 
+/* ---------------------------------------------------------------- users of the proxy */
+
+static char *mark_path(const struct api_files *files, uid_t user)
+{
+    return g_strdup_printf("%s/" LISTENER_VISITOR_PREFIX "%u", files->directory, user);
+}
+
+/* Several children may have the same user. */
+static void remove_mark_if_unused(const struct api_files *files, const char *path)
+{
+    EACH_HASH_VALUE (const char, used, files->visitors)
+        if (strcmp(used, path) == 0) return;
+    unlink(path);
+}
+
+/* `mark` is copied, and is NULL for a child without the right. */
+static void set_mark(struct api_files *files, const char *name, const char *mark)
+{
+    g_autofree char *former = g_strdup(g_hash_table_lookup(files->visitors, name));
+    if (mark != NULL) g_hash_table_insert(files->visitors, g_strdup(name), g_strdup(mark));
+    else g_hash_table_remove(files->visitors, name);
+    if (former != NULL) remove_mark_if_unused(files, former);
+}
+
+/* A proxy cannot tell scopes apart, so only `all` counts. */
+static bool may_use_proxy(const Brood__ChildSpec *spec)
+{
+    if (spec->api == NULL) return false;
+    message_autofree Brood__Token *token = child_token_new(spec->name, 0, spec->api);
+    return token_allows_all(token, BROOD__RULE__RIGHT__VISIT);
+}
+
+static bool update_mark(struct api_files *files, const Brood__ChildSpec *spec, uid_t user,
+                        GError **error)
+{
+    g_autofree char *mark = may_use_proxy(spec) ? mark_path(files, user) : NULL;
+    set_mark(files, spec->name, mark);
+    return mark == NULL || publish(mark, "", geteuid(), 0644, error);
+}
+
 /* ---------------------------------------------------------------- tokens */
 
 /* The name includes the epoch, so that a delayed removal cannot affect a later assignment. */
@@ -170,13 +213,19 @@ static void on_removed(void *path, bool abandoned)
     g_free(path);
 }
 
-void api_files_forget(struct api_files *files, const char *name)
+static void forget_token(struct api_files *files, const char *name)
 {
     const char *path = g_hash_table_lookup(files->tokens, name);
     if (path == NULL) return;
     job_pool_submit(files->pool, remove_file, on_removed, g_strdup(path));
     g_hash_table_remove(files->tokens, name);
     if (g_hash_table_size(files->tokens) == 0) uv_timer_stop(&files->timer);
+}
+
+void api_files_forget(struct api_files *files, const char *name)
+{
+    set_mark(files, name, NULL);
+    forget_token(files, name);
 }
 
 static bool owns_token(uid_t user, void *data)
@@ -204,7 +253,7 @@ static void track_token(struct api_files *files, const Brood__Assignment *assign
     g_autofree char *path = token_path(files->directory, assignment);
     if (g_strcmp0(g_hash_table_lookup(files->tokens, name), path) == 0) return;
     if (files->listeners == NULL) open_listener_store(files);
-    api_files_forget(files, name);
+    forget_token(files, name);
     g_hash_table_insert(files->tokens, g_strdup(name), g_steal_pointer(&path));
     if (g_hash_table_size(files->tokens) == 1)
         uv_timer_start(&files->timer, on_timer, REFRESH_MS, REFRESH_MS);
@@ -213,13 +262,14 @@ static void track_token(struct api_files *files, const Brood__Assignment *assign
 bool api_files_grant(struct api_files *files, const Brood__Assignment *assignment, uid_t user,
                      GError **error)
 {
-    if (assignment->spec->api == NULL) return true;
+    if (assignment->spec->api == NULL) return update_mark(files, assignment->spec, user, error);
     struct shared *shared = begin_update(files);
     if (shared != NULL) {
         write_shared(shared);
         if (!end_update(files, shared, error)) return false;
     }
     track_token(files, assignment);
+    if (!update_mark(files, assignment->spec, user, error)) return false;
     return write_token(files, assignment, user, error);
 }
 
@@ -236,10 +286,13 @@ static void recall_token(struct api_files *files, const struct manager *manager,
         return;
     }
     track_token(files, assignment);
-    /* A request to stop may carry the spec of the next process, with other rights. */
-    if (assignment->want != BROOD__ASSIGNMENT__WANT__UP || assignment->spec->api == NULL) return;
     struct stat status;
     if (stat(path, &status) != 0) return;
+    /* This keeps a mark, but creates none. */
+    g_autofree char *mark = mark_path(files, status.st_uid);
+    if (may_use_proxy(assignment->spec)) set_mark(files, name, mark);
+    /* A request to stop may carry the spec of the next process, with other rights. */
+    if (assignment->want != BROOD__ASSIGNMENT__WANT__UP || assignment->spec->api == NULL) return;
     g_autoptr(GError) error = NULL;
     if (!write_token(files, assignment, status.st_uid, &error))
         g_warning("cannot renew the token name=%s error=%s", name, error->message);
@@ -251,9 +304,14 @@ static void recall_tokens(struct api_files *files, const struct manager *manager
     /* A file that is replaced during the listing could be listed again. */
     g_autoptr(GPtrArray) found = g_ptr_array_new_with_free_func(g_free);
     EACH_FILE_NAME (file, directory)
-        if (strchr(file, '@') != NULL) g_ptr_array_add(found, g_strdup(file));
+        g_ptr_array_add(found, g_strdup(file));
     EACH_POINTER (const char, file, found)
-        recall_token(files, manager, file);
+        if (strchr(file, '@') != NULL) recall_token(files, manager, file);
+    EACH_POINTER (const char, file, found) {
+        if (strchr(file, '@') != NULL || !g_str_has_prefix(file, LISTENER_VISITOR_PREFIX)) continue;
+        g_autofree char *mark = g_strconcat(files->directory, "/", file, NULL);
+        remove_mark_if_unused(files, mark);
+    }
 }
 
 char *api_files_public_key(const struct api_files *files)
@@ -296,6 +354,7 @@ struct api_files *api_files_open(uv_loop_t *loop, const char *runtime_dir, struc
     files->session = session;
     files->keys = derive_keys(tls);
     files->tokens = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    files->visitors = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
     files->pool = job_pool_open(loop, 1);
     uv_timer_init(loop, &files->timer);
     files->timer.data = files;
@@ -310,6 +369,7 @@ void api_files_close(struct api_files *files)
     job_pool_close(files->pool);
     shared_free(files->written);
     g_hash_table_unref(files->tokens);
+    g_hash_table_unref(files->visitors);
     g_free(files->directory);
     HANDLES_CLOSE(g_free, files, &files->timer);
 }

@@ -1,7 +1,7 @@
 /* api_files.h — the files through which children with `api` reach the servers: the current
  * addresses and CAs, which they share, and a token for each, which only its user can read. They are
- * in one directory that only the agent can change, with the socket of listener_store.h. Loop thread
- * only, unless noted. */
+ * in one directory that only the agent can change, with the socket of listener_store.h and a mark
+ * for each user that may use the proxy. Loop thread only, unless noted. */
 #ifndef BROOD_AGENT_LAUNCH_API_FILES_H
 #define BROOD_AGENT_LAUNCH_API_FILES_H
 

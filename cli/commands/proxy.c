@@ -1,5 +1,5 @@
 /* proxy: forwards HTTP requests to exposed workloads until it receives SIGTERM or SIGINT.
- * proxy enable: runs it on every node. */
+ * proxy enable: runs it as a service. */
 #include "lib/base/proxy.h"
 #include "cli/command.h"
 #include "cli/foreground.h"
@@ -9,6 +9,7 @@
 #include "lib/base/message.h"
 #include "lib/httpd/http_reader.h"
 #include "lib/libbrood/brood.h"
+#include "lib/model/spec/constraint.h"
 #include "lib/model/spec/expose.h"
 #include "proxy/listening.h"
 #include "proxy/relay.h"
@@ -26,13 +27,13 @@
 #define SERVICE_NAME "proxy"
 /* Its successor takes over the socket before it stops. */
 #define SERVICE_SPEC                                                                               \
-    "{\"count\": \"per_node\", \"api\": {\"call\": \"all\"}, "                                     \
+    "{\"count\": \"per_node\", \"api\": {\"visit\": \"all\"}, "                                    \
     " \"ready\": {\"type\": \"notify\"}, \"shutdown_ms\": 600000,"                                 \
     " \"update\": {\"start_first\": true, \"stable_ms\": 1000}}"
 
 static struct {
-    char *listen, *metrics_listen, *domain, *key_header;
-    char **trusted_proxies;
+    char *listen, *metrics_listen, *key_header, *nodes;
+    char **trusted_proxies, **allowed_users;
     int64_t timeout_ms;
     bool no_access_log;
 } options = {.timeout_ms = 60000};
@@ -43,14 +44,6 @@ static bool parse_trusted_proxy(const struct cli_option *option, const char *tex
     if (!proxy_parse_address(text, address))
         return option_invalid(option, text, "an IP address", error);
     return option_parse_texts(option, address, error);
-}
-
-static bool parse_domain(const struct cli_option *option, const char *text, GError **error)
-{
-    if (!g_regex_match_simple("^[a-z0-9_-]+(\\.[a-z0-9_-]+)*\\z", text, G_REGEX_CASELESS, 0))
-        return option_invalid(option, text, "a domain name such as apps.example.com", error);
-    g_autofree char *lower = g_ascii_strdown(text, -1);
-    return option_parse_text(option, lower, error);
 }
 
 static bool parse_header_name(const struct cli_option *option, const char *text, GError **error)
@@ -66,17 +59,16 @@ static const struct cli_option listen_options[] = {
 };
 
 static const struct cli_option proxy_options[] = {
-    {"domain", 0, OPTION(parse_domain, &options.domain, "DOMAIN"),
-     "The domain that follows the service in a host name (default: that of the cluster's proxy "
-     "URL)"},
+    {"allow-user", 0, OPTION_TEXTS(&options.allowed_users, "USER"),
+     "Admit connections from this user of the machine, such as that of a front proxy (repeatable)"},
     {"key-header", 0, OPTION(parse_header_name, &options.key_header, "NAME"),
      "Take the key from this header of a --trusted-proxy, and never from the host name"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "How long a request may wait for a process, or make no progress, unless its service has a "
      "timeout (default: 60s)"},
     {"trusted-proxy", 0, OPTION(parse_trusted_proxy, &options.trusted_proxies, "IP"),
-     "Accept X-Forwarded-* and the key header from this address (repeatable; default: 127.0.0.1 "
-     "and ::1)"},
+     "Accept X-Forwarded-* and the key header from this address, and in a secured cluster refuse "
+     "all other machines (repeatable; default: trust 127.0.0.1 and ::1, and refuse no machine)"},
     {"metrics-listen", 0, OPTION_TEXT(&options.metrics_listen, "IP:PORT"),
      "Serve Prometheus metrics at /metrics on this address, without authentication"},
     {"no-access-log", 0, OPTION_FLAG(&options.no_access_log), "Do not log each request"},
@@ -131,6 +123,16 @@ static void on_loaded(const char *domain, void *data)
     struct proxy *proxy = data;
     proxy->is_loaded = true;
     proxy->domain = g_strdup(domain);
+}
+
+/* In an open cluster, anybody can run a proxy of their own. */
+static bool open_filter(struct proxy *proxy, struct api *api, GError **error)
+{
+    if (!endpoints_use_tls(api_endpoints(api))) return true;
+    const char *servers_file = g_getenv("BROOD_ADDR_FILE");
+    g_autofree char *directory = servers_file != NULL ? g_path_get_dirname(servers_file) : NULL;
+    proxy->visitors.filter = visitor_filter_open(options.allowed_users, directory, error);
+    return proxy->visitors.filter != NULL;
 }
 
 static bool open_listeners(struct proxy *proxy, GError **error)
@@ -204,7 +206,6 @@ static int run_proxy(const struct invocation *call)
     const struct routes_options sources = {.loop = loop,
                                            .client = api_client(call->api),
                                            .endpoints = api_endpoints(call->api),
-                                           .domain = options.domain,
                                            .data = &proxy,
                                            .loaded = on_loaded};
     proxy.visitors = (struct visitors){
@@ -216,16 +217,20 @@ static int run_proxy(const struct invocation *call)
                                : loopback,
         .timeout_ms = (uint64_t)options.timeout_ms,
         .connections_max = reserve_descriptors(),
+        .is_public = options.trusted_proxies == NULL,
         .has_access_log = !options.no_access_log,
     };
     proxy.visitors.kept.old_max = proxy.visitors.connections_max / 2;
-    if (open_listeners(&proxy, &error)) {
+    bool is_open = open_filter(&proxy, call->api, &error);
+    if (is_open) is_open = open_listeners(&proxy, &error);
+    if (is_open) {
         serve(&proxy);
         shut_down(&proxy);
     }
     listening_close(proxy.http);
     listening_close(proxy.metrics);
     visitors_close(&proxy.visitors);
+    visitor_filter_close(proxy.visitors.filter);
     routes_close(proxy.visitors.routes);
     g_free(proxy.domain);
     foreground_end();
@@ -241,8 +246,10 @@ const struct command proxy_command = {
         "Forwards requests for SERVICE.DOMAIN to the ready replicas of a service, and\n"
         "requests for KEY--SERVICE.DOMAIN to the worker of that key, which is started if\n"
         "necessary. Only the port that a spec names in 'expose' is reachable. The token\n"
-        "needs the right 'call'. TLS and logins belong to a proxy in front of this one.\n"
-        "'brood proxy enable' runs this command on every node.\n\n"
+        "needs the right 'visit'. TLS and logins belong to a proxy in front of this one.\n"
+        "'brood proxy enable' runs this command on the servers' machines.\n\n"
+        "In a secured cluster, a connection from the same machine must belong to root,\n"
+        "the proxy's user, an --allow-user, or a child with 'api: {visit: all}'.\n\n"
         "After SIGTERM or SIGINT, requests in progress may finish within their timeout. A\n"
         "second signal ends them at once.\n\n"
         "  brood proxy &\n"
@@ -265,6 +272,32 @@ static bool is_enabled_proxy(const Brood__ChildSpec *spec)
     return true;
 }
 
+static bool parse_nodes(const struct cli_option *option, const char *text, GError **error)
+{
+    if (!constraint_parse(text, &(struct constraint){0}))
+        return option_invalid(option, text, "'all', or a constraint such as 'role == edge'", error);
+    return option_parse_text(option, text, error);
+}
+
+static const struct cli_option enable_options[] = {
+    {"nodes", 0, OPTION(parse_nodes, &options.nodes, "CONSTRAINT"),
+     "Run it on the nodes that meet this constraint, or on 'all' (default: '" LABEL_SERVER
+     "', those that are servers)"},
+    {0},
+};
+
+static void add_placement(cJSON *spec, const Brood__Service *present)
+{
+    cJSON *require = cJSON_AddArrayToObject(cJSON_AddObjectToObject(spec, "placement"), "require");
+    if (options.nodes == NULL && present != NULL) {
+        const Brood__Placement *placement = present->spec->placement;
+        for (size_t i = 0; placement != NULL && i < placement->n_require; i++)
+            cJSON_AddItemToArray(require, cJSON_CreateString(placement->require[i]));
+    } else if (g_strcmp0(options.nodes, "all") != 0) {
+        cJSON_AddItemToArray(require, cJSON_CreateString(options.nodes ?: LABEL_SERVER));
+    }
+}
+
 /* What is not given stays as in `present`, which may be NULL: losing --key-header is dangerous. */
 static cJSON *service_spec_new(const Brood__Service *present, char **further_options)
 {
@@ -280,6 +313,7 @@ static cJSON *service_spec_new(const Brood__Service *present, char **further_opt
         for (size_t i = ADDRESS_INDEX + 1; i < present->spec->n_command; i++)
             cJSON_AddItemToArray(command, cJSON_CreateString(present->spec->command[i]));
     cJSON_AddItemToObject(spec, "command", command);
+    add_placement(spec, present);
     return spec;
 }
 
@@ -289,6 +323,23 @@ static bool send_json(struct api *api, const char *method, const char *path, con
     g_autofree char *text = cJSON_PrintUnformatted(body);
     return api_send(api, &(struct api_request){.method = method, .path = path, .body = text},
                     response);
+}
+
+/* The servers accept a service that no node matches, and would wait for one. */
+static int check_has_nodes(struct api *api, const cJSON *spec)
+{
+    g_auto(api_response) response = {0};
+    if (!send_json(api, "PUT", "/v1/services/" SERVICE_NAME "?dry_run", spec, &response))
+        return api_fail(&response);
+    message_autofree Brood__ApplyResponse *report =
+        api_decode(&response, &brood__apply_response__descriptor);
+    if (report == NULL) return api_fail(&response);
+    EACH_REPEATED (const Brood__PlanStep, step, report, plan) {
+        if (step->count > 0) continue;
+        return command_fail(EXIT_FAILED, "no node would run the proxy: %s; see --nodes",
+                            step->n_warnings > 0 ? step->warnings[0] : "none is available");
+    }
+    return EXIT_DONE;
 }
 
 static int deploy_service(struct api *api, char **further_options)
@@ -305,6 +356,8 @@ static int deploy_service(struct api *api, char **further_options)
                             "the proxy has been stopped; run 'brood start " SERVICE_NAME "' first");
 
     g_autoptr(cJSON) spec = service_spec_new(present, further_options);
+    int exit_code = check_has_nodes(api, spec);
+    if (exit_code != EXIT_DONE) return exit_code;
     if (!send_json(api, "PUT", "/v1/services/" SERVICE_NAME, spec, &response))
         return api_fail(&response);
     message_autofree Brood__ApplyResponse *plan =
@@ -336,20 +389,22 @@ static int run_proxy_enable(const struct invocation *call)
 
 const struct command proxy_enable_command = {
     .name = "proxy enable",
-    .summary = "Run the proxy on every node",
+    .summary = "Run the proxy on the servers' machines",
     .usage = "[URL] [OPTION...] [-- PROXY-OPTION...]",
     .description =
-        "Creates or updates the service '" SERVICE_NAME
-        "', which runs 'brood proxy' on every node, and\n"
-        "waits until it is ready. URL is how visitors reach it, possibly through a proxy\n"
-        "in front of it, and is stored as with 'brood cluster set --proxy-url'. It is\n"
-        "initially " EXPOSE_URL_DEFAULT ". 'brood rm " SERVICE_NAME "' turns the proxy off.\n\n"
-        "When it is run again, the URL, the address and the options after '--' each stay\n"
-        "as they are unless they are given. The address may use ${BROOD_ADDRESS}.\n\n"
+        "Creates or updates the service '" SERVICE_NAME "', which runs 'brood proxy' on each node\n"
+        "that is a server, and waits until it is ready. Root on those nodes can reach all\n"
+        "that is exposed. 'brood rm " SERVICE_NAME "' turns the proxy off.\n\n"
+        "URL is how visitors reach it, possibly through a proxy in front of it, and is\n"
+        "stored as with 'brood cluster set --proxy-url'. It is initially\n" EXPOSE_URL_DEFAULT
+        ".\n\n"
+        "When it is run again, the URL, the address, the nodes and the options after '--'\n"
+        "each stay as they are unless they are given. The address may use\n"
+        "${BROOD_ADDRESS}.\n\n"
         "  brood proxy enable\n"
         "  brood proxy enable https://apps.example.com -- --metrics-listen 127.0.0.1:4781",
     .arguments = {0, 1},
-    .options = {listen_options, rollout_wait_options},
+    .options = {listen_options, enable_options, rollout_wait_options},
     .has_rest = true,
     .run = run_proxy_enable,
 };

@@ -13,8 +13,8 @@ static struct {
     char *file, *data_dir;
     char **users;
     bool force, metrics, backup, no_programs, server;
-    int64_t ttl_ms;                              /* -1: not given */
-    char **scopes[BROOD__RULE__RIGHT__CALL + 1]; /* by right */
+    int64_t ttl_ms;                               /* -1: not given */
+    char **scopes[BROOD__RULE__RIGHT__VISIT + 1]; /* by right */
 } options = {.ttl_ms = -1};
 
 static const struct cli_option file_options[] = {
@@ -205,7 +205,7 @@ static GPtrArray *rules_of_options(bool *takes_users)
 {
     static char *default_users[] = {(char *)TOKEN_DEFAULT_USER, NULL};
     GPtrArray *rules = g_ptr_array_new_with_free_func(g_free);
-    for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__CALL; right++) {
+    for (int right = BROOD__RULE__RIGHT__READ; right <= BROOD__RULE__RIGHT__VISIT; right++) {
         for (char **scope = options.scopes[right]; scope != NULL && *scope != NULL; scope++) {
             Brood__Rule *rule = add_rule(rules, (Brood__Rule__Right)right, *scope);
             if (!token_rule_takes_users(rule)) continue;
@@ -230,7 +230,9 @@ static const struct cli_option create_options[] = {
     {"admin", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__ADMIN], "SCOPE"),
      "Like --deploy, and may manage tokens; the scope 'all' grants full access"},
     {"call", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__CALL], "SCOPE"),
-     "May only send messages and calls, and wake on-demand workers"},
+     "Like --visit, and may send messages and calls, and wake any on-demand worker"},
+    {"visit", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__VISIT], "SCOPE"),
+     "May only wake and reach what is exposed, as 'brood proxy' does"},
     {"metrics", 0, OPTION_FLAG(&options.metrics),
      "May read the servers' metrics and the lists of scrape targets"},
     {"backup", 0, OPTION_FLAG(&options.backup),
@@ -250,8 +252,9 @@ static int run_token_create(const struct invocation *call)
     bool takes_users = false;
     g_autoptr(GPtrArray) rules = rules_of_options(&takes_users);
     if (rules->len == 0)
-        return command_fail(EXIT_USAGE, "at least one right is required: --read, --operate, "
-                                        "--deploy, --admin, --call, --metrics or --backup");
+        return command_fail(EXIT_USAGE,
+                            "at least one right is required: --read, --operate, "
+                            "--deploy, --admin, --call, --visit, --metrics or --backup");
     if (options.no_programs && options.users != NULL)
         return command_fail(EXIT_USAGE, "--no-programs and --user cannot be used together");
     if (!takes_users && (options.users != NULL || options.no_programs))

@@ -16,9 +16,9 @@ bool node_labels_check(char *const *labels, const char *node, GError **error)
                 error, ERROR_INVALID,
                 "--label: invalid key '%s': must be 1 to 63 letters, digits, '.', '_', '-' or '/'",
                 key);
-        if (label_is_platform(key))
+        if (label_is_automatic(key))
             return error_set(error, ERROR_INVALID,
-                             "--label: '%s' is reserved; the agent reports it by itself", key);
+                             "--label: '%s' is reserved; brood sets it by itself", key);
         if (strcmp(key, LABEL_NODE) == 0 && strcmp(equals + 1, node) != 0)
             return error_set(error, ERROR_INVALID,
                              "--label: '" LABEL_NODE "' is reserved for the node's name");

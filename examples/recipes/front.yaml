@@ -1,7 +1,9 @@
-# Caddy on every node, in front of brood's proxy. It adds TLS, and a login that admits each user only
-# to the key of the same name. See docs/tutorials/production.md.
+# Caddy on every server, in front of brood's proxy. It adds TLS, and a login that admits each user
+# only to the key of the same name. See docs/tutorials/production.md.
 name: front
 count: per_node
+placement: {require: [server]}  # where `brood proxy enable` runs the proxy
+api: {visit: all}               # other children may not connect to it
 vars:
   domain: null
   public: web     # the service that is open to everyone

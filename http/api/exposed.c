@@ -99,7 +99,7 @@ static void record_traffic(struct request *request, const struct state *state,
     EACH_REPEATED (const Brood__RouteTraffic, counts, query, traffic) {
         const struct workload *workload = state_workload(state, counts->workload);
         if (workload != NULL && workload->wanted->spec->exposed &&
-            access_service(request->caller.rules, BROOD__RULE__RIGHT__CALL, workload, NULL))
+            access_service(request->caller.rules, BROOD__RULE__RIGHT__VISIT, workload, NULL))
             traffic_history_add(history, workload->create_index, counts);
     }
 }

@@ -113,7 +113,7 @@ static struct awaited render_awaited(struct request *request, const struct state
     g_autoptr(child_scope) child = state_child_or_sleeper(state, expected->name);
     if (child == NULL) return (struct awaited){0};
     bool is_name = expected->goal == GOAL_READY && outcome_is_reached(wait->verdict->outcome);
-    if (!is_name && request->route->right == RIGHT_CALL)
+    if (!is_name && request->route->right == RIGHT_VISIT)
         return (struct awaited){0}; /* that right does not reveal a spec */
     request->response.etag = child->modify_index;
     struct child_view view = child_view_acquire_whole(state, child);

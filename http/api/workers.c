@@ -17,6 +17,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/worker_queue.h"
+#include "raft_fsm/store/access.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
 
@@ -402,10 +403,29 @@ static bool check_start(struct request *request)
     return false;
 }
 
+/* The route admits the right `visit`, which allows only what a proxy asks. The command is checked
+ * too, but a request for a running worker has none. Returns false after responding. */
+static bool check_right(struct request *request, bool is_async)
+{
+    bool is_visitor = false;
+    if (!request_flag(request, "visitor", &is_visitor)) return false;
+    bool is_visit = is_async && is_visitor && (request->body == NULL || request->body->len == 0);
+    const char *service = request->arguments[0];
+    const Brood__Token *token = request->caller.rules;
+    struct fault fault;
+    const struct state *state = request_read_lock(request);
+    Brood__Rule__Right right = access_right_to_wake(state, service, is_visit);
+    bool is_allowed = access_name(state, token, right, service, &fault);
+    request_read_unlock(request);
+    if (!is_allowed) auth_refuse(request, &fault);
+    return is_allowed;
+}
+
 void workers_put(struct request *request)
 {
     bool is_async = false;
     if (!request_flag(request, "async", &is_async)) return;
+    if (!check_right(request, is_async)) return;
     bool undoes = false;
     if (!request_flag(request, "undo_removal", &undoes)) return;
     if (!check_start(request)) return;

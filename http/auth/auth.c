@@ -307,6 +307,7 @@ static bool check_route(const struct request *request, const struct state *state
     case RIGHT_DEPLOY:
     case RIGHT_ADMIN:
     case RIGHT_CALL:
+    case RIGHT_VISIT:
     case RIGHT_METRICS:
     case RIGHT_BACKUP: break;
     }

@@ -26,13 +26,11 @@ const char *http_method_name(enum http_method method)
 const char *route_right_name(enum route_right right)
 {
     static const char *const names[] = {
-        [RIGHT_READ] = "read",       [RIGHT_OPERATE] = "operate",
-        [RIGHT_DEPLOY] = "deploy",   [RIGHT_ADMIN] = "admin",
-        [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
-        [RIGHT_AGENT] = "agent",     [RIGHT_JOIN] = "join",
-        [RIGHT_SERVER] = "server",   [RIGHT_BOOTSTRAP] = "bootstrap",
-        [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup",
-        [RIGHT_CALL] = "call"};
+        [RIGHT_READ] = "read",           [RIGHT_OPERATE] = "operate", [RIGHT_DEPLOY] = "deploy",
+        [RIGHT_ADMIN] = "admin",         [RIGHT_PUBLIC] = "public",   [RIGHT_KNOWN] = "known",
+        [RIGHT_AGENT] = "agent",         [RIGHT_JOIN] = "join",       [RIGHT_SERVER] = "server",
+        [RIGHT_BOOTSTRAP] = "bootstrap", [RIGHT_METRICS] = "metrics", [RIGHT_BACKUP] = "backup",
+        [RIGHT_CALL] = "call",           [RIGHT_VISIT] = "visit"};
     return names[right];
 }
 

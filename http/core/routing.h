@@ -31,6 +31,7 @@ enum route_right {
     RIGHT_METRICS = BROOD__RULE__RIGHT__METRICS,
     RIGHT_BACKUP = BROOD__RULE__RIGHT__BACKUP,
     RIGHT_CALL = BROOD__RULE__RIGHT__CALL,
+    RIGHT_VISIT = BROOD__RULE__RIGHT__VISIT,
     RIGHT_PUBLIC,    /* nothing: it shows nothing of the cluster's state */
     RIGHT_KNOWN,     /* any valid credentials */
     RIGHT_AGENT,     /* the node in the path itself; an admin does not qualify */

@@ -6,7 +6,7 @@ PROC_SOURCES = \
 	lib/base/proc/kernel_text.c lib/base/proc/kernel_text.h \
 	lib/base/proc/helper_user.h \
 	lib/base/proc/own_cgroup.c lib/base/proc/own_cgroup.h \
-	lib/base/proc/proc.c lib/base/proc/proc.h
+	lib/base/proc/proc.c lib/base/proc/proc.h lib/base/proc/socket_owner.h
 lib_base_libbase_a_SOURCES = \
 	$(PROC_SOURCES) \
 	lib/base/address.c lib/base/address.h \

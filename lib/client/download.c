@@ -3,6 +3,7 @@
 #include "lib/base/error.h"
 #include "lib/base/files/disk_space.h"
 #include "lib/base/origin.h"
+#include "lib/base/proc/socket_owner.h"
 #include "lib/client/curl_tls.h"
 #include "lib/client/easy.h"
 #include "lib/client/summed_file.h"
@@ -79,6 +80,13 @@ static CURL *easy_for(struct transfer *transfer, const char *url)
     return easy;
 }
 
+static int on_new_socket(void *data, curl_socket_t fd, curlsocktype purpose)
+{
+    (void)data, (void)purpose;
+    socket_disown(fd);
+    return CURL_SOCKOPT_OK;
+}
+
 /* One request, for the rest of the file. */
 static CURLcode perform(struct transfer *transfer, const char *url, long *status)
 {
@@ -95,6 +103,7 @@ static CURLcode perform(struct transfer *transfer, const char *url, long *status
         curl_easy_setopt(easy, CURLOPT_HTTPHEADER, &own);
         curl_easy_setopt(easy, CURLOPT_PROXY, "");
     } else {
+        curl_easy_setopt(easy, CURLOPT_SOCKOPTFUNCTION, on_new_socket);
         curl_easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 1L);
         curl_easy_setopt(easy, CURLOPT_MAXREDIRS, REDIRECTS);
     }

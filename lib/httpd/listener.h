@@ -7,6 +7,8 @@
 /* Where a child with `api` can store a listener: see agent/exposure/listener_store.h. It is in the
  * directory of BROOD_ADDR_FILE. */
 #define LISTENER_STORE_FILE "listeners"
+/* In the same directory, this and a uid name a file that lets that user use the node's proxies. */
+#define LISTENER_VISITOR_PREFIX "visitor-"
 
 /* Opens `count` non-blocking sockets that all listen on `address`, one for each thread that will
  * accept connections. `address` is host:port; the host may be in brackets, and port 0 lets the

@@ -7,6 +7,11 @@
 
 CAUSE(INVALID_REQUEST, "invalid_request", 400, "http_request_error",
       "The request is malformed or ambiguous.")
+CAUSE(USER_DENIED, "user_denied", 403, "http_request_denied",
+      "This local user may not use the proxy. A child needs 'api: {visit: all}' in its spec, and "
+      "another program's user needs the proxy's option --allow-user.")
+CAUSE(ADDRESS_DENIED, "address_denied", 403, "http_request_denied",
+      "This proxy serves only the proxy in front of it.")
 CAUSE(UNTRUSTED_KEY, "untrusted_key", 403, "http_request_denied",
       "The key header is not accepted from this address.")
 CAUSE(UNKNOWN_HOST, "unknown_host", 404, "destination_not_found", "No service has this host name.")

@@ -321,19 +321,19 @@ static bool check_no_strays(const struct state *state, const char *node, struct 
 }
 
 /* A patch may repeat these labels, so that a client can send back what it has read. */
-static bool check_platform_labels(const struct node_record *node, const Brood__NodePatch *patch,
-                                  struct fault *fault)
+static bool check_automatic_labels(const struct node_record *node, const Brood__NodePatch *patch,
+                                   struct fault *fault)
 {
     if (patch == NULL) return true;
     EACH_REPEATED (const Brood__StringEntry, label, patch, labels) {
-        if (!label_is_platform(label->key)) continue;
-        const Brood__AgentRegistration *agent = node->registration;
-        const char *reported = g_str_equal(label->key, LABEL_ARCH) ? agent->arch : agent->os;
-        if (g_strcmp0(reported, label->value) == 0) continue;
+        if (!label_is_automatic(label->key)) continue;
+        bool is_repeated = false;
+        EACH_REPEATED (const Brood__StringEntry, present, node->registration, labels)
+            is_repeated |= message_equal(&present->base, &label->base);
+        if (is_repeated) continue;
         g_autofree char *field = g_strconcat("/labels/", label->key, NULL);
         return fault_set(fault, FAULT_INVALID, field,
-                         "the label '%s' is reported by the agent and cannot be changed",
-                         label->key);
+                         "the label '%s' is set by brood and cannot be changed", label->key);
     }
     return true;
 }
@@ -367,7 +367,7 @@ bool check_node_change(const struct state *state, const Brood__NodeChange *comma
     bool gone = node_is_gone(node);
     switch (command->kind) {
     case BROOD__NODE_CHANGE__KIND__PATCH:
-        return check_platform_labels(node, command->patch, &result->fault);
+        return check_automatic_labels(node, command->patch, &result->fault);
     case BROOD__NODE_CHANGE__KIND__DRAIN: return check_no_strays(state, node->name, &result->fault);
     case BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD:
         if (!gone && node->state != BROOD__NODE_STATE__NODE_SILENT) {

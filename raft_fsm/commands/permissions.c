@@ -860,8 +860,10 @@ static bool may_request_child(struct auth_context *auth, const Brood__Command *c
 static bool may_request_key(struct auth_context *auth, const Brood__Command *command)
 {
     const Brood__KeyRequest *request = command->key_request;
-    Brood__Rule__Right right =
-        request->kind != BROOD__KEY_REQUEST__KIND__WAKE ? OPERATE : BROOD__RULE__RIGHT__CALL;
+    bool is_visit = request->visitor && !request->undelivered && request->n_parameters == 0;
+    Brood__Rule__Right right = request->kind == BROOD__KEY_REQUEST__KIND__WAKE
+                                   ? access_right_to_wake(auth->state, request->service, is_visit)
+                                   : OPERATE;
     if (!access_name(auth->state, auth->token, right, request->service, auth->fault)) return false;
     if (request->kind == BROOD__KEY_REQUEST__KIND__PURGE &&
         state_key_table(auth->state, request->service) == NULL)
@@ -1008,7 +1010,7 @@ static bool may_propose(const struct state *state, const Brood__Token *token,
                         const Brood__Command *command, struct fault *fault)
 {
     Brood__Rule__Right least = command_permission(command)->deploys ? DEPLOY : OPERATE;
-    if (command_permission(command) == &permit_key_request) least = BROOD__RULE__RIGHT__CALL;
+    if (command_permission(command) == &permit_key_request) least = BROOD__RULE__RIGHT__VISIT;
     g_autoptr(GHashTable) groups = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     struct secret_rights *secrets = secret_rights_new(state, token, controls_spec);
     struct auth_context auth = {state, token, fault, groups, secrets};

@@ -127,6 +127,7 @@ static const char *restore_node(struct state *state, const Brood__SnapshotNode *
     if (message->registration == NULL) return "a node has no registration";
     struct node_record *node = node_new(message->name);
     node_copy_registration(node, message->registration);
+    node_set_server_label(node, state_machine_is_server(state, node->name));
     NODE_FIELDS(COPY_FIELD, node, message);
     string_set(&node->reason, message->reason != NULL ? message->reason : "");
     string_set(&node->agent_labels, message->agent_labels);

@@ -68,6 +68,14 @@ bool access_name(const struct state *state, const Brood__Token *token, Brood__Ru
     return state_name(state, name) == NULL || access_registered(token, right, name, fault);
 }
 
+Brood__Rule__Right access_right_to_wake(const struct state *state, const char *service,
+                                        bool is_visit)
+{
+    const struct workload *workload = state_workload(state, service);
+    bool is_hidden = workload != NULL && !workload->wanted->spec->exposed;
+    return is_visit && !is_hidden ? BROOD__RULE__RIGHT__VISIT : BROOD__RULE__RIGHT__CALL;
+}
+
 bool access_callee(const struct state *state, const struct child_record *caller, const char *name,
                    bool is_service, struct fault *fault)
 {

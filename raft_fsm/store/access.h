@@ -15,6 +15,10 @@ bool access_service(const Brood__Token *token, Brood__Rule__Right right,
 /* Checks a service, child or registered name. An unknown name is allowed: names are not secret. */
 bool access_name(const struct state *state, const Brood__Token *token, Brood__Rule__Right right,
                  const char *name, struct fault *fault);
+/* The right that waking a key of the service needs. A visit has no parameters, and obeys
+ * `auto_create`. */
+Brood__Rule__Right access_right_to_wake(const struct state *state, const char *service,
+                                        bool is_visit);
 bool access_supervisor(const Brood__Token *token, Brood__Rule__Right right, const char *application,
                        struct fault *fault);
 /* Checks the group itself, or else each member; and each replica of the service with that name. */

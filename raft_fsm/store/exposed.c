@@ -12,7 +12,7 @@
 #include "raft_fsm/store/tokens.h"
 #include <string.h>
 
-#define CALL BROOD__RULE__RIGHT__CALL
+#define VISIT BROOD__RULE__RIGHT__VISIT
 
 /* A node's credentials are a token, and the domain is a setting. */
 uint64_t state_routes_index(const struct state *state)
@@ -113,7 +113,7 @@ static bool is_routed(const struct state *state, const Brood__Token *token,
     return child != NULL && child->node != NULL && child_assigned_spec(child)->exposed &&
            state_routed_node(state, child->node) != NULL &&
            !state_is_claimed_against_placement(state, child) &&
-           access_child(token, CALL, child, NULL);
+           access_child(token, VISIT, child, NULL);
 }
 
 const struct child_record *state_routed_child(const struct state *state, const Brood__Token *token,
@@ -137,12 +137,12 @@ static bool describe_workload(const struct state *state, const Brood__Token *tok
     if (service != NULL) {
         route->on_demand = service->wanted->count == COUNT_ON_DEMAND;
         route->stopped = service->stopped;
-        return access_service(token, CALL, service, NULL);
+        return access_service(token, VISIT, service, NULL);
     }
     /* Otherwise it has been removed, and its last replicas are stopping. */
     if (child == NULL || child->spec->service != NULL) return false;
     route->stopped = child->removing || child->desired == BROOD__DESIRED__DESIRED_STOPPED;
-    return access_child(token, CALL, child, NULL);
+    return access_child(token, VISIT, child, NULL);
 }
 
 static void add_replica(Brood__RouteWorkload *route, const struct state *state,
@@ -225,7 +225,7 @@ Brood__ExposedList *state_route_list(const struct state *state, const Brood__Tok
 
 char *state_route_scope(const struct state *state, const Brood__Token *token)
 {
-    if (token_allows_all(token, CALL)) return g_strdup(PROXY_SCOPE_ALL);
+    if (token_allows_all(token, VISIT)) return g_strdup(PROXY_SCOPE_ALL);
     GString *scope = g_string_new(NULL);
     EACH_TREE_KEY (const char, name, state->exposed) {
         Brood__RouteWorkload route = BROOD__ROUTE_WORKLOAD__INIT;

@@ -23,6 +23,13 @@ const Brood__ServerRecord *state_machine_server(const struct state *state, const
     return leaving;
 }
 
+bool state_machine_is_server(const struct state *state, const char *name)
+{
+    EACH_POINTER (const Brood__ServerRecord, server, state->servers)
+        if (server_is_member(server) && g_strcmp0(server->machine, name) == 0) return true;
+    return false;
+}
+
 bool state_server_may_take_name(const struct state *state, uint64_t id, const char *name)
 {
     const Brood__ServerRecord *server = state_find_server(state, id);

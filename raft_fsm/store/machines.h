@@ -13,6 +13,9 @@ char *server_machine_name(const Brood__ServerRecord *server);
 /* The machine's server, or NULL. While a server that has lost its files is being replaced, this is
  * its successor. */
 const Brood__ServerRecord *state_machine_server(const struct state *state, const char *name);
+/* Whether the machine has a server that has joined and is not leaving, and which was given this
+ * name. Its node then has LABEL_SERVER. */
+bool state_machine_is_server(const struct state *state, const char *name);
 /* Whether the server exists and has no name, and no other has this one. False if it is NULL. */
 bool state_server_may_take_name(const struct state *state, uint64_t id, const char *name);
 /* The machine's own record, or NULL. */

@@ -564,10 +564,30 @@ void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels
     g_clear_pointer(&own->labels, g_free);
     own->n_labels = 0;
     for (size_t i = 0; i < count; i++)
-        if (!label_is_platform(labels[i]->key)) add_label(own, labels[i]->key, labels[i]->value);
+        if (!label_is_automatic(labels[i]->key)) add_label(own, labels[i]->key, labels[i]->value);
     if (own->arch != NULL) add_label(own, LABEL_ARCH, own->arch);
     if (own->os != NULL) add_label(own, LABEL_OS, own->os);
     message_sort_entries(own->labels, own->n_labels);
+}
+
+bool node_has_server_label(const struct node_record *node)
+{
+    EACH_REPEATED (const Brood__StringEntry, label, node->registration, labels)
+        if (strcmp(label->key, LABEL_SERVER) == 0) return true;
+    return false;
+}
+
+void node_set_server_label(struct node_record *node, bool is_server)
+{
+    if (node_has_server_label(node) == is_server) return;
+    Brood__AgentRegistration *own = node->registration;
+    if (is_server) {
+        add_label(own, LABEL_SERVER, "true");
+        message_sort_entries(own->labels, own->n_labels);
+        return;
+    }
+    message_autofree Brood__AgentRegistration *former = message_copy(&own->base);
+    node_set_labels(node, former->labels, former->n_labels);
 }
 
 /* An agent sends its labels at every registration. Unless they changed, keep the current ones,

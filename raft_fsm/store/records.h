@@ -48,7 +48,11 @@ struct node_record *node_new(const char *name);
 struct node_record *node_copy(const struct node_record *node);
 void node_copy_registration(struct node_record *node, const Brood__AgentRegistration *registration);
 void node_set_reason(struct node_record *node, const char *reason); /* clears claims_ignored */
-/* Replaces the labels with copies. The platform labels always come from the registration. */
+bool node_has_server_label(const struct node_record *node);
+/* Adds or removes LABEL_SERVER. The state does so whenever it stores the record. */
+void node_set_server_label(struct node_record *node, bool is_server);
+/* Replaces the labels with copies. The platform labels always come from the registration, and
+ * LABEL_SERVER is left out. */
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 
 struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec);

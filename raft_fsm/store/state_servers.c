@@ -106,12 +106,24 @@ void state_load_server(struct state *state, const Brood__ServerRecord *server)
     g_ptr_array_insert(state->servers, (gint)i, copy);
 }
 
+/* Makes LABEL_SERVER follow a change of the servers. `machine` may be NULL. */
+static void relabel_node(struct state *state, const char *machine)
+{
+    const struct node_record *node = machine != NULL ? state_node(state, machine) : NULL;
+    if (node != NULL && node_has_server_label(node) != state_machine_is_server(state, machine))
+        state_store_node(state, node_copy(node), NULL);
+}
+
 void state_put_server(struct state *state, const Brood__ServerRecord *server, const char *type)
 {
     g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, server->id);
     Brood__ServerRecord stamped = *server;
     stamped.changed_ms = state->steady_ms;
+    const Brood__ServerRecord *former = state_find_server(state, server->id);
+    g_autofree char *former_machine = g_strdup(former != NULL ? former->machine : NULL);
     state_load_server(state, &stamped);
+    relabel_node(state, former_machine);
+    relabel_node(state, state_find_server(state, stamped.id)->machine);
     state->cluster_index = state->index;
     if (type != NULL)
         state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, type, name, -1, -1, NULL);
@@ -131,8 +143,10 @@ void state_remove_server(struct state *state, uint64_t id)
 {
     g_assert(state_find_server(state, id) != NULL);
     g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, id);
+    g_autofree char *machine = g_strdup(state_find_server(state, id)->machine);
     state_record_former_server(state, state_server(state, server_place(state, id)));
     g_ptr_array_remove_index(state->servers, (guint)server_place(state, id));
+    relabel_node(state, machine);
     state_load_removed_server(state, id);
     state->cluster_index = state->index;
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "removed", name, -1, -1, NULL);

@@ -17,6 +17,7 @@
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/replica_counts.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/step_index.h"
@@ -403,6 +404,7 @@ void state_store_node(struct state *state, struct node_record *next, const char 
     const struct node_record *old = state_node(state, next->name);
     assert_rule(next->session <= state->index);
     assert_rule(old == NULL || next->session >= old->session);
+    node_set_server_label(next, state_machine_is_server(state, next->name));
     if (old != NULL && !same_labels(old->registration, next->registration))
         place_touch(state, next->name, PLACE_CONSTRAINTS);
     per_node_touch(state, next->name);

@@ -74,8 +74,10 @@ static void check_constraints(struct node_survey *survey, char *const *texts, si
         if (!constraint_parse(texts[i], &constraint) || !survey_nodes(survey)) continue;
         if (strcmp(constraint.label, LABEL_NODE) == 0)
             check_node_names(survey->state, &constraint, warnings);
-        else if (!g_hash_table_contains(survey->labels, constraint.label))
-            add_once(warnings, g_strdup_printf("no node has the label '%s'", constraint.label));
+        else if (g_hash_table_contains(survey->labels, constraint.label)) continue;
+        else if (strcmp(constraint.label, LABEL_SERVER) == 0)
+            add_once(warnings, g_strdup("no server has an agent with its machine's name"));
+        else add_once(warnings, g_strdup_printf("no node has the label '%s'", constraint.label));
     }
 }
 

@@ -1,5 +1,6 @@
 #include "agent/helpers/runner/port_relay.h"
 #include "lib/base/each.h"
+#include "lib/base/proc/socket_owner.h"
 #include <errno.h>
 #include <glib.h>
 #include <netinet/in.h>
@@ -167,6 +168,7 @@ static void *open_in_thread(void *data)
     struct node_socket *request = data;
     if (setns(request->network, CLONE_NEWNET) == 0)
         request->fd = socket(request->family, STREAM, 0);
+    if (request->fd >= 0) socket_disown(request->fd);
     return NULL;
 }
 

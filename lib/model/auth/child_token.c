@@ -24,6 +24,7 @@ Brood__Token *child_token_new(const char *child, uint64_t epoch, const Brood__Ap
 {
     Brood__Token *token = message_new(&brood__token__descriptor);
     add_rule(token, BROOD__RULE__RIGHT__READ, api->read);
+    add_rule(token, BROOD__RULE__RIGHT__VISIT, api->visit);
     add_rule(token, BROOD__RULE__RIGHT__CALL, api->call);
     add_rule(token, BROOD__RULE__RIGHT__OPERATE, api->operate);
     add_rule(token, BROOD__RULE__RIGHT__DEPLOY, api->deploy);

@@ -109,9 +109,9 @@ static bool is_single_purpose(Brood__Rule__Right right)
 static bool check_rule(const Brood__Rule *rule, size_t i, struct fault *fault)
 {
     if (!rule->has_right || rule->right < BROOD__RULE__RIGHT__READ ||
-        rule->right > BROOD__RULE__RIGHT__CALL)
+        rule->right > BROOD__RULE__RIGHT__VISIT)
         return rule_fault(fault, i, "right",
-                          "must be read, operate, deploy, admin, call, metrics or backup");
+                          "must be read, operate, deploy, admin, call, visit, metrics or backup");
     if (g_strcmp0(rule->scope, "application:" NO_APPLICATION) == 0)
         return rule_fault(fault, i, "scope",
                           "must name an application; a workload without one is its own");
@@ -176,8 +176,10 @@ bool token_request_check(const Brood__TokenRequest *request, struct fault *fault
 
 bool token_rule_grants(const Brood__Rule *rule, Brood__Rule__Right right)
 {
-    if (is_single_purpose(rule->right) || rule->right == BROOD__RULE__RIGHT__CALL)
+    if (is_single_purpose(rule->right) || rule->right == BROOD__RULE__RIGHT__VISIT)
         return rule->right == right;
+    if (right == BROOD__RULE__RIGHT__VISIT) right = BROOD__RULE__RIGHT__CALL;
+    if (rule->right == BROOD__RULE__RIGHT__CALL) return rule->right == right;
     if (right == BROOD__RULE__RIGHT__CALL) right = BROOD__RULE__RIGHT__OPERATE;
     if (right == BROOD__RULE__RIGHT__METRICS) right = BROOD__RULE__RIGHT__READ;
     if (right == BROOD__RULE__RIGHT__BACKUP) right = BROOD__RULE__RIGHT__ADMIN;

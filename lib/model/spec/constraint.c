@@ -234,9 +234,10 @@ bool label_is_valid(const char *key)
     return key[size] == '\0' && size > 0 && size < sizeof((struct constraint *)NULL)->label;
 }
 
-bool label_is_platform(const char *key)
+bool label_is_automatic(const char *key)
 {
-    return strcmp(key, LABEL_ARCH) == 0 || strcmp(key, LABEL_OS) == 0;
+    return strcmp(key, LABEL_ARCH) == 0 || strcmp(key, LABEL_OS) == 0 ||
+           strcmp(key, LABEL_SERVER) == 0;
 }
 
 const char *label_arch_of(const char *machine)
@@ -258,7 +259,7 @@ bool labels_check(const char *node, Brood__StringEntry *const *labels, size_t co
     struct json_path start = json_path_start("/labels");
     size_t chosen = 0;
     for (size_t i = 0; i < count; i++)
-        if (!label_is_platform(labels[i]->key)) chosen++;
+        if (!label_is_automatic(labels[i]->key)) chosen++;
     if (chosen > LIMIT_LABELS)
         return json_path_refuse(&start, fault, "a node must not have more than %d labels",
                                 LIMIT_LABELS);

@@ -27,6 +27,8 @@ enum constraint_kind {
 /* The platform labels. An agent reports them at each registration, and nobody else sets them. */
 #define LABEL_ARCH "arch"
 #define LABEL_OS "os"
+/* The state gives this label, with the value "true", to the nodes of machines that are servers. */
+#define LABEL_SERVER "server"
 struct constraint {
     enum constraint_kind kind;
     char label[64];
@@ -35,8 +37,8 @@ struct constraint {
 bool constraint_parse(const char *text, struct constraint *constraint);
 /* Whether `key` is a valid label key, which a constraint can refer to. */
 bool label_is_valid(const char *key);
-/* Whether `key` is LABEL_ARCH or LABEL_OS. */
-bool label_is_platform(const char *key);
+/* Whether `key` is LABEL_ARCH, LABEL_OS or LABEL_SERVER, which nobody can choose. */
+bool label_is_automatic(const char *key);
 /* The value of LABEL_ARCH for the output of `uname -m`: the name that container images use, such as
  * "amd64". Returns a static string, or `machine` itself. */
 const char *label_arch_of(const char *machine);

@@ -174,7 +174,7 @@ for n in 1 2 3; do
         --warden-pid-file "$PWD/.brood/warden-n$n.pid" >>/var/log/init.log 2>&1 &
     until brood node ls 2>&1 | grep "^n$n  *ready"; do kill -0 $!; sleep 0.2; done
 done
-brood proxy --listen 127.0.0.1:4703 --domain localhost >>/var/log/init.log 2>&1 &
+brood proxy --listen 127.0.0.1:4703 >>/var/log/init.log 2>&1 &
 brood run unprivileged --attach -- sh -c '[ "$(id -u)" != 0 ]'
 brood apply -f examples/examples.json
 brood rm web

@@ -55,7 +55,7 @@ def run(cluster, *arguments, **options):
 
 def go_public(cluster, url=f"https://{DOMAIN}"):
     cluster.wires.admit_only("4700-4702")
-    run(cluster, "proxy", "enable", url, "--listen", f"0.0.0.0:{PORT}")
+    run(cluster, "proxy", "enable", url, "--nodes=all", "--listen", f"0.0.0.0:{PORT}")
 
 
 def deploy(cluster, version=1, **fields):
@@ -257,7 +257,7 @@ def test_enabling_the_proxy_again_changes_only_what_is_given_and_only_if_it_work
     assert "not created by this command" in cluster.run("proxy", "enable").stderr
     run(cluster, "rm", "proxy")
 
-    run(cluster, "proxy", "enable", "--", "--timeout=9s")
+    run(cluster, "proxy", "enable", "--nodes=all", "--", "--timeout=9s")
     go_public(cluster)
     wanted = f"https://key--notes.{DOMAIN}", [f"0.0.0.0:{PORT}", "--timeout=9s"]
     assert settings() == wanted
@@ -275,7 +275,7 @@ def test_revoking_a_token_or_a_node_ends_its_traffic(cluster):
     def start_proxy(name, port):
         command = [cluster.brood, "--server", cluster.url(), "proxy", "--listen", f"0.0.0.0:{port}"]
         proxy = Program(cluster, name, command)
-        token = run(cluster, "token", "create", name, "--call", "all").strip()
+        token = run(cluster, "token", "create", name, "--visit", "all").strip()
         proxy.environment = dict(cluster.environment, BROOD_TOKEN=token)
         proxy.wrapper = [
             "nsenter",

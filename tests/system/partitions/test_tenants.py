@@ -96,7 +96,14 @@ def serves(cluster, key):
 
 
 def go_public(cluster, spec=tenants.FILE_SERVER, **fields):
-    run(cluster, "proxy", "enable", "https://apps.test", "--listen", f"0.0.0.0:{PROXY_PORT}")
+    run(
+        cluster,
+        "proxy",
+        "enable",
+        "https://apps.test",
+        "--nodes=all",
+        f"--listen=0.0.0.0:{PROXY_PORT}",
+    )
     deploy(cluster, spec, **fields)
     assert serves(cluster, "alice") and serves(cluster, "mallory")
 

@@ -259,7 +259,7 @@ class Driver:
     def apply_proxy(self, *options):
         self.users.proxies_may_stop = True
         listen = f"--listen=0.0.0.0:{PROXY_PORT}"
-        return self.cli(["proxy", "enable", "http://test", listen, "--", *options])
+        return self.cli(["proxy", "enable", "http://test", "--nodes=all", listen, "--", *options])
 
     def apply_export(self):
         self.has_applied_export = True

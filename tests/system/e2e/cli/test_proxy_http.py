@@ -149,7 +149,7 @@ def start_proxy(cluster, *flags, wrapper=()):
         [cluster.brood, "--server", cluster.url(), "proxy"],
     )
     proxy.flags, proxy.wrapper = [*listen_flags(), *flags], wrapper
-    token = cluster.run("token", "create", proxy.name, "--call", "all").stdout.strip()
+    token = cluster.run("token", "create", proxy.name, "--visit", "all").stdout.strip()
     proxy.environment = dict(cluster.environment, BROOD_TOKEN=token)
     cluster.programs[proxy.name] = proxy.start()
     wait_until("the proxy serves", lambda: "serving HTTP" in proxy.log_text())
@@ -429,7 +429,8 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
         return body.decode() if status == 200 else status
 
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
-    proxy = start_proxy(cluster, "--domain", "apps.test")
+    cluster.api("PATCH", "/v1/cluster", {"proxy_url": "http://apps.test"})
+    proxy = start_proxy(cluster)
     client = visit(b"")
     assert ask("Alice.Notes.Apps.Test.:80") == "alice"
     assert ask("b--c--notes.apps.test") == "b--c"
@@ -449,6 +450,7 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
 
     any_case = {"key_pattern": "[A-Za-z@.]+"}
     deploy(cluster, "users", "on_demand", sys.executable, "-Sc", SHOW_KEY, on_demand=any_case)
+    cluster.api("PATCH", "/v1/cluster", {"proxy_url": "http://localhost"})
     start_proxy(cluster, "--key-header", "X-User")
     client = visit(b"")
     assert ask("users.localhost", "x-user: Bob@example.com") == "Bob@example.com"
@@ -603,7 +605,7 @@ def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_
     servers.write_text("https://127.0.0.1:1\n")
     command = ["/usr/bin/env", f"BROOD_ADDR_FILE={servers}", cluster.public_copy(cluster.brood)]
     command += ["proxy", *listen_flags()]
-    spec = {"command": command, "api": {"call": "all"}, "ready": {"type": "notify"}}
+    spec = {"command": command, "api": {"visit": "all"}, "ready": {"type": "notify"}}
     cluster.put({"name": "proxy", **spec}, wait=None)
     wait_until("it has failed", lambda: "cannot list" in cluster.run("logs", "proxy").stdout)
     alice, unknown, impatient = (
@@ -649,5 +651,7 @@ def test_the_leader_counts_the_requests_and_errors_of_each_workload(cluster):
     cluster.api("GET", "/v1/traffic?about=notes/ann", status=400)
 
     report = {"traffic": [{"workload": "notes", "requests": 9, "errors": 9}]}
-    cluster.api("POST", "/v1/proxy/routes", report, headers=bearer("--call", "application:stopped"))
+    cluster.api(
+        "POST", "/v1/proxy/routes", report, headers=bearer("--visit", "application:stopped")
+    )
     assert counts("notes")[1] == 0, "a proxy has reported on a workload outside its scope"

@@ -20,7 +20,7 @@ SPEC = {
     "cwd": "/",
     "placement": {"require": ["planet == mars"]},
 }
-CALLERS = "none call metrics backup read operate elsewhere here admin own other".split()
+CALLERS = "none visit call metrics backup read operate elsewhere here admin own other".split()
 # Written apart from http/routes.c, so that a wrong row there shows. `elsewhere` and `here` deploy;
 # `own` and `other` are nodes.
 ALLOWED = {
@@ -48,7 +48,7 @@ ALLOWED = {
         GET groups/{group}, GET outcome""",
     "read operate admin": "GET blobs, GET machines, GET nodes/{name}/data",
     "elsewhere here admin": "PUT blobs/{sha256}",
-    "call operate elsewhere here admin": "POST proxy/routes",
+    "visit call operate elsewhere here admin": "POST proxy/routes",
     "call operate here admin": """
         POST names/{name}/messages, POST names/{name}/call, POST groups/{group}/messages,
         POST groups/{group}/call, PUT services/{name}/workers/{key},
@@ -179,6 +179,7 @@ def test_every_route_requires_its_documented_right(cluster):
     rollout = cluster.apply(entries, application="shop")["rollout"]
     callers = {
         "none": bearer(None),
+        "visit": holder(cluster, "visit", "visit all"),
         "call": holder(cluster, "call", "call application:shop"),
         "metrics": holder(cluster, "metrics", "metrics all"),
         "backup": holder(cluster, "backup", "backup all"),

@@ -35,6 +35,7 @@ def certified(cluster, role, name, server=1):
 def check_claims(cluster, node, register):
     def granted():
         shown = cluster.node(node)
+        shown["labels"].pop("server", None)
         return shown["labels"], shown["weight"], "brood node set" in shown["reason"]
 
     register(dict(BARE, labels={"zone": "edge"}, weight=2))
@@ -55,7 +56,44 @@ def test_a_registration_updates_only_the_platform_labels(cluster):
     cluster.api("PATCH", "/v1/nodes/n1", {"labels": {}})
     agent("PUT", "/v1/agents/n1", dict(BARE, arch="arm64", os="linux", labels={"zone": "a"}))
     node = cluster.node("n1")
-    assert (node["labels"], node["reason"]) == ({"arch": "arm64", "os": "linux"}, "")
+    assert (node["labels"], node["reason"]) == (
+        {"arch": "arm64", "os": "linux", "server": "true"},
+        "",
+    )
+
+
+@pytest.mark.timeout(180)
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=4)
+def test_the_label_server_follows_the_servers_and_cannot_be_claimed(cluster):
+    def await_places(*nodes):
+        def places():
+            return sorted(child["node"] or "" for child in cluster.children("service=edge"))
+
+        wait_until(f"it runs on {nodes}", lambda: places() == list(nodes), 60)
+
+    spec = {"count": "per_node", "command": ["sleep", "1000"], "placement": {"require": ["server"]}}
+    cluster.api("PUT", "/v1/services/edge", spec, (200, 201, 202))
+    await_places("n1", "n2", "n3")
+
+    cluster.join(5)
+    as_node(cluster, "n5")("PUT", "/v1/agents/n5", dict(BARE, labels={"server": "true"}))
+    assert cluster.node("n5")["labels"] == {}
+    cluster.api("PATCH", "/v1/nodes/n4", {"labels": {"server": "true"}}, 400)
+    cluster.api("PATCH", "/v1/nodes/n1", {"labels": {}})
+    await_places("n1", "n2", "n3")
+
+    cluster.join(4, "--server")
+    cluster.start_server(4)
+    await_places("n1", "n2", "n3", "n4")
+
+    # The name of a node that has stopped is otherwise free.
+    cluster.programs["agent-n2"].stop()
+    wait_until("n2 has left", lambda: cluster.node("n2")["state"] == "left")
+    said = cluster.set_up(6, "join", "--name", "n2", token=cluster.join_token(), status=4)
+    assert "another machine is using" in said
+
+    output(cluster, "machine", "rm", "n3")
+    wait_until("n3 has no replica", lambda: not cluster.children("service=edge&node=n3"), 60)
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0, lease_ms=60000)
@@ -84,7 +122,7 @@ def test_stolen_node_credentials_cannot_change_labels_to_obtain_secrets(cluster)
     node = cluster.node("n1")
     assert (node["weight"], node["reason"], node["address"]) == (3, "", None)
     output(cluster, "nodes", "set", "n1", "--weight", "4")
-    assert cluster.node("n1")["labels"] == {"zone": "vault"}, "labels after a new weight"
+    assert cluster.node("n1")["labels"] == {"zone": "vault", "server": "true"}, "after a new weight"
     assert (
         '"n1"' in all_answers(cluster, ["ledger", "n1"])["/v1/children/ledger"]
     ), "a child on a node without an address"
