@@ -20,7 +20,8 @@ static void on_granted(const Brood__LeaseGrant *grant, void *data)
 {
     const struct agent *agent = data;
     exposure_record_grant(agent->exposure, grant);
-    node_isolation_record_grant(agent->isolation, grant);
+    g_auto(GStrv) urls = session_urls(agent->session, "");
+    outbound_file_update(agent->outbound_file, grant->parameters, urls);
 }
 
 static void on_certificate_due(void *data)
@@ -586,7 +587,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     if (agent->logs == NULL) return false;
     logs_on_exceeded_limit(agent->logs, record_exceeded_limit, agent);
     if (!open_session(agent, error)) return false;
-    agent->isolation = node_isolation_open(loop, options->data_dir);
+    agent->outbound_file = outbound_file_open(options->data_dir);
     agent->exceeded_limits = exceeded_limits_open(loop, report_again, agent);
     agent->data_watch =
         data_watch_open(loop, options->data_dir, agent->manager, on_files_found, agent);
@@ -640,7 +641,7 @@ void agent_close(struct agent *agent)
     channels_close(agent->channels);
     exposure_close(agent->exposure);
     port_filter_free(agent->port_filter);
-    node_isolation_close(agent->isolation);
+    outbound_file_close(agent->outbound_file);
     exceeded_limits_close(agent->exceeded_limits);
     eviction_close(agent->eviction);
     deadline_close(&agent->timer);

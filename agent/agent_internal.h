@@ -6,7 +6,7 @@
 #include "agent/agent.h"
 #include "agent/agent_http.h"
 #include "agent/isolation/exceeded_limits.h"
-#include "agent/isolation/node_isolation.h"
+#include "agent/isolation/outbound_file.h"
 #include "agent/leave/leave.h"
 #include "agent/local_data/data_watch.h"
 #include "agent/messages/handoff.h"
@@ -52,7 +52,7 @@ struct agent {
     struct outbound *outbound;
     struct exposed_ports *exposure;
     struct port_filter *port_filter;
-    struct node_isolation *isolation;
+    struct outbound_file *outbound_file;
     struct exceeded_limits *exceeded_limits;
     struct eviction *eviction;
     struct idle *idle;

@@ -29,10 +29,12 @@ agent_libagent_a_SOURCES = \
 	agent/exposure/relay_host.c agent/exposure/relay_host.h \
 	agent/isolation/exceeded_limits.c agent/isolation/exceeded_limits.h \
 	agent/isolation/node_isolation.c agent/isolation/node_isolation.h \
+	agent/isolation/outbound_file.c agent/isolation/outbound_file.h \
 	agent/isolation/own_addresses.c agent/isolation/own_addresses.h \
 	agent/isolation/syscall_filter.c agent/isolation/syscall_filter.h \
 	agent/isolation/decide/gateway_program.h \
-	agent/isolation/decide/packet_filter.c agent/isolation/decide/packet_filter.h \
+	agent/isolation/decide/outbound_rules.c agent/isolation/decide/outbound_rules.h \
+	agent/isolation/decide/packets.c agent/isolation/decide/packets.h \
 	agent/isolation/decide/resolv_conf.c agent/isolation/decide/resolv_conf.h \
 	agent/launch/api_files.c agent/launch/api_files.h \
 	agent/launch/cleanups.c agent/launch/cleanups.h \

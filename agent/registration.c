@@ -1,6 +1,7 @@
 /* registration.c — describes the node and its live children to the servers. */
 #include "agent/agent_internal.h"
 #include "agent/helpers/warden/kernel/node_memory.h"
+#include "agent/isolation/node_isolation.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/constraint.h"
@@ -111,7 +112,7 @@ Brood__AgentRegistration *agent_describe(void *data)
     registration->token_key = api_files_public_key(agent->api_files);
     registration->version = g_strdup(agent->options->version);
     registration->user = g_strdup(launch_own_user(agent->launch));
-    node_isolation_describe(registration);
+    registration->isolation_obstacle = g_strdup(node_isolation_obstacle());
     MESSAGE_SET(registration, spec_level, SPEC_LEVEL);
     registration->has_containment = TRUE;
     registration->containment =

@@ -4783,7 +4783,6 @@ components:
         unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits for which the node has no cgroup controller: any of `memory`, `cpu` and `pids`."}
         user: {"type": "string", "maxLength": 256, "description": "The agent's own user."}
         isolation_obstacle: {"type": "string", "maxLength": 1024, "description": "Why the agent cannot isolate children. Absent if it can."}
-        ip_addresses: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "The IP addresses of the machine, except loopback and link-local ones. Isolated children cannot connect to them.", "example": ["10.0.0.1"]}
     AgentReport:
       type: "object"
       required: ["session"]
@@ -5427,7 +5426,7 @@ components:
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
-      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "erased_index", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "proxy_url", "recovery_public_key", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
+      required: ["cluster_id", "name", "era", "era_id", "settling", "leader", "term", "index", "lease_ms", "kill_budget_ms", "answered_by", "answered_at", "next_server_id", "rebalance", "rebalancing", "format", "known_format", "version", "libraft", "servers", "ca", "key_rotation", "certificate_version", "erased_index", "problems", "flush_ms", "max_outage_ms", "retention_ms", "node_retention_ms", "snapshot_dir", "snapshot_every_ms", "snapshot_keep", "backup_at", "api_names", "node_networks", "proxy_url", "recovery_public_key", "files_store", "maintenance", "witnesses", "lease_pending", "lease_settled", "tolerance"]
       properties:
         cluster_id: {"type": "string"}
         name: {"type": "string", "nullable": true, "description": "The name that its operator has given the cluster, or null."}
@@ -5486,6 +5485,7 @@ components:
         snapshot_keep: {"type": "integer", "format": "int64", "description": "The number of automatic backups to keep."}
         backup_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When the newest complete automatic backup was taken; null if there has been none."}
         api_names: {"type": "array", "items": {"type": "string"}, "description": "The other names by which clients reach the API."}
+        node_networks: {"type": "array", "items": {"type": "string"}, "description": "The address ranges of the cluster's machines, which are closed to isolated children."}
         proxy_url: {"type": "string", "description": "How visitors reach the proxy."}
         recovery_public_key: {"type": "string", "nullable": true, "description": "The public half of the recovery key, which opens the backups; null if there is none."}
         files_store: {"$ref": "#/components/schemas/StoredFilesStore"}
@@ -5559,6 +5559,7 @@ components:
         snapshot_every_ms: {"type": "integer", "format": "int64", "minimum": 1000, "maximum": 604800000, "description": "The interval between automatic backups."}
         snapshot_keep: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 100000, "description": "The number of automatic backups to keep."}
         api_names: {"type": "array", "maxItems": 8, "items": {"type": "string", "maxLength": 200}, "description": "Replaces the other names by which clients reach the API: `HOST`, `HOST:PORT` or `*.DOMAIN`. Servers accept them in the `Host` header. A cluster with its own CA also adds them to the servers' certificates and to new join tokens."}
+        node_networks: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Replaces the address ranges of the cluster's machines, each `ADDRESS` or `ADDRESS/BITS`. An isolated child can connect to them only at the ports that its `isolation.allow` names. It takes effect on a node with its next renewal, also for running children; see `lease_settled`.", "example": ["203.0.113.0/24"]}
         proxy_url: {"type": "string", "description": "How visitors reach the proxy, as `SCHEME://DOMAIN[:PORT]`. It determines the proxy's domain, and the `BROOD_URL` of processes that start afterwards.", "example": "https://apps.example.com"}
         recovery_public_key: {"type": "string", "description": "The X25519 public key, in hexadecimal, to which later backups encrypt the secrets keys.", "example": "8520f0098930a754748b7ddcb43ef75a0dbf3a0d26381af4eba4a98eaa9b4e6a"}
         files_store: {"$ref": "#/components/schemas/FilesStore"}
@@ -5930,8 +5931,8 @@ components:
       additionalProperties: false
       properties:
         enabled: {"type": "boolean", "nullable": true, "description": "It is true unless it is given."}
-        network: {"type": "string", "enum": ["outbound", "none", "host"], "x-default": "outbound", "description": "With `outbound`, the child can connect to other hosts, but not to the cluster's nodes or to link-local addresses. With `host`, it shares the node's network."}
-        allow_ports: {"type": "array", "maxItems": 16, "items": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Ports that the child may connect to on the cluster's nodes, including the loopback interface of its own node."}
+        network: {"type": "string", "enum": ["outbound", "none", "host"], "x-default": "outbound", "description": "With `outbound`, the child can connect to the internet, but not to private networks or to its own node. With `host`, it shares the node's network."}
+        allow: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Further destinations that the child may connect to, as `ADDRESS[/BITS][:PORT]`, such as `10.0.0.0/8:5432` or `[fd00::/8]:443`. Only a rule with a port applies to the child's own node and to the cluster's `node_networks`.", "example": ["10.0.0.0/8:5432"]}
     IssuedCertificate:
       type: "object"
       required: ["certificate", "bundle"]
@@ -6005,7 +6006,7 @@ components:
         next_cursor: {"type": "string", "nullable": true, "description": "Repeat the request with this `cursor` to continue. Null after the last key."}
     LeaseGrant:
       type: "object"
-      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate", "ticket_key", "ticket_time_ms", "addresses_digest", "node_addresses"]
+      required: ["duration_ms", "parameters", "may_leave", "revoked_stragglers", "assignments_index", "servers", "leader", "term", "stamp_ms", "renew_certificate", "ticket_key", "ticket_time_ms"]
       properties:
         duration_ms: {"type": "integer", "format": "int64", "description": "Counted from when the request was sent."}
         parameters: {"$ref": "#/components/schemas/LeaseParameters"}
@@ -6019,8 +6020,6 @@ components:
         renew_certificate: {"type": "boolean", "nullable": true, "description": "The agent should now request a new certificate."}
         ticket_key: {"type": "string", "nullable": true, "description": "Verifies the tickets of proxies for this node."}
         ticket_time_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The time that such a ticket would have if it were issued now."}
-        addresses_digest: {"type": "integer", "format": "int64", "nullable": true, "description": "Present if it differs from the request's."}
-        node_addresses: {"type": "array", "items": {"type": "string"}, "description": "With `addresses_digest`: the `ip_addresses` of all nodes."}
     LeaseParameters:
       type: "object"
       nullable: true
@@ -6033,6 +6032,7 @@ components:
         max_outage_ms: {"type": "integer", "format": "int64"}
         maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none."}
         maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, by the servers' measure of elapsed time."}
+        node_networks: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "As in the cluster's settings."}
         witnesses:
           type: "object"
           properties:
@@ -6093,7 +6093,6 @@ components:
             agent_replaced_file: {"type": "string", "description": "A program or library that the agent still runs, although the file has been replaced."}
             warden_replaced_file: {"type": "string", "description": "The same for the warden."}
             unkillable_child: {"type": "string", "description": "A child with a process that has survived SIGKILL. It may no longer be assigned to the node."}
-        addresses_digest: {"type": "integer", "format": "int64", "description": "The digest of the last `node_addresses` that the agent has received."}
         erased_index: {"type": "integer", "format": "int64", "description": "The node has no copy of saved files that were purged up to this index."}
     Limits:
       type: "object"
@@ -7536,11 +7535,11 @@ components:
     StoredIsolation:
       type: "object"
       nullable: true
-      required: ["enabled", "network", "allow_ports"]
+      required: ["enabled", "network", "allow"]
       properties:
         enabled: {"type": "boolean", "nullable": true, "description": "It is true unless it is given."}
-        network: {"type": "string", "enum": ["outbound", "none", "host"], "description": "With `outbound`, the child can connect to other hosts, but not to the cluster's nodes or to link-local addresses. With `host`, it shares the node's network."}
-        allow_ports: {"type": "array", "maxItems": 16, "items": {"type": "integer", "format": "int64", "minimum": 1, "maximum": 65535}, "description": "Ports that the child may connect to on the cluster's nodes, including the loopback interface of its own node."}
+        network: {"type": "string", "enum": ["outbound", "none", "host"], "description": "With `outbound`, the child can connect to the internet, but not to private networks or to its own node. With `host`, it shares the node's network."}
+        allow: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Further destinations that the child may connect to, as `ADDRESS[/BITS][:PORT]`, such as `10.0.0.0/8:5432` or `[fd00::/8]:443`. Only a rule with a port applies to the child's own node and to the cluster's `node_networks`."}
     StoredKeyParameter:
       type: "object"
       required: ["name", "default", "pattern"]

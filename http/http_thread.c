@@ -341,7 +341,6 @@ bool http_thread_open(struct http_thread *thread, struct http_server *server, un
                server->opened_ms, number);
     thread->request_prefix_size = strlen(thread->request_prefix);
     thread->verified_tokens = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    thread->node_addresses = g_ptr_array_new_with_free_func(g_free);
     g_mutex_init(&thread->mutex);
     thread->waiters = waiters_new();
     if (uv_loop_init(&thread->loop) != 0) {
@@ -365,7 +364,6 @@ free_waiters:
     waiters_free(thread->waiters);
     g_mutex_clear(&thread->mutex);
     g_hash_table_unref(thread->verified_tokens);
-    g_ptr_array_unref(thread->node_addresses);
     return false;
 }
 
@@ -389,7 +387,6 @@ void http_thread_clear(struct http_thread *thread)
     waiters_free(thread->waiters);
     renderings_clear(&thread->renderings);
     g_hash_table_unref(thread->verified_tokens);
-    g_ptr_array_unref(thread->node_addresses);
     uv_loop_close(&thread->loop);
     g_mutex_clear(&thread->mutex);
 }

@@ -1,38 +1,7 @@
 #include "agent/isolation/own_addresses.h"
-#include <arpa/inet.h>
-#include <ifaddrs.h>
+#include <errno.h>
 #include <linux/rtnetlink.h>
 #include <string.h>
-
-#define LINK_LOCAL_IP4 0xa9fe /* 169.254 */
-
-static bool format_address(const struct sockaddr *address, char text[static INET6_ADDRSTRLEN])
-{
-    if (address == NULL) return false;
-    if (address->sa_family == AF_INET) {
-        const struct in_addr *four = &((const struct sockaddr_in *)(const void *)address)->sin_addr;
-        uint32_t number = ntohl(four->s_addr);
-        if (number >> 24 == IN_LOOPBACKNET || number >> 16 == LINK_LOCAL_IP4) return false;
-        return inet_ntop(AF_INET, four, text, INET6_ADDRSTRLEN) != NULL;
-    }
-    if (address->sa_family != AF_INET6) return false;
-    const struct in6_addr *six = &((const struct sockaddr_in6 *)(const void *)address)->sin6_addr;
-    if (IN6_IS_ADDR_LOOPBACK(six) || IN6_IS_ADDR_LINKLOCAL(six)) return false;
-    return inet_ntop(AF_INET6, six, text, INET6_ADDRSTRLEN) != NULL;
-}
-
-GPtrArray *own_addresses_list(void)
-{
-    struct ifaddrs *first;
-    if (getifaddrs(&first) != 0) return NULL;
-    GPtrArray *addresses = g_ptr_array_new_with_free_func(g_free);
-    for (const struct ifaddrs *each = first; each != NULL; each = each->ifa_next) {
-        char text[INET6_ADDRSTRLEN];
-        if (format_address(each->ifa_addr, text)) g_ptr_array_add(addresses, g_strdup(text));
-    }
-    freeifaddrs(first);
-    return addresses;
-}
 
 int own_addresses_open(void)
 {
@@ -58,5 +27,8 @@ bool own_addresses_include(int routes, const struct in6_addr *address)
     if (send(routes, &message, message.header.nlmsg_len, 0) < 0) return true;
     if (recv(routes, &message, sizeof message, 0) < (ssize_t)NLMSG_LENGTH(sizeof message.route))
         return true;
-    return message.header.nlmsg_type != RTM_NEWROUTE || message.route.rtm_type != RTN_UNICAST;
+    if (message.header.nlmsg_type == RTM_NEWROUTE) return message.route.rtm_type != RTN_UNICAST;
+    int error; /* the first member of struct nlmsgerr */
+    memcpy(&error, &message.route, sizeof error);
+    return error != -ENETUNREACH && error != -EHOSTUNREACH;
 }

@@ -2,19 +2,14 @@
 #ifndef BROOD_AGENT_ISOLATION_OWN_ADDRESSES_H
 #define BROOD_AGENT_ISOLATION_OWN_ADDRESSES_H
 
-#include <glib.h>
 #include <netinet/in.h>
-
-/* Returns the addresses of all interfaces as texts, except loopback and link-local ones, for
- * g_ptr_array_unref. Returns NULL with errno if they cannot be listed. */
-GPtrArray *own_addresses_list(void);
 
 /* Returns a socket for own_addresses_include, which one thread may use at a time, or -1 with
  * errno. */
 int own_addresses_open(void);
 /* Whether the kernel now routes the address to this machine, which a list of the interfaces does
- * not show for every address. IPv4 addresses are mapped to IPv6. True if there is no route,
- * and after any other error. */
+ * not show for every address. IPv4 addresses are mapped to IPv6. False if there is no route,
+ * and true after any other error. */
 bool own_addresses_include(int routes, const struct in6_addr *address);
 
 #endif

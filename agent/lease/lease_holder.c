@@ -61,7 +61,12 @@ static struct lease_view view_of(const struct lease_holder *holder)
                               .vouches = holder->vouches,
                               .in_outage = holder->in_outage};
     Brood__LeaseNote note = BROOD__LEASE_NOTE__INIT;
-    note.parameters = holder->parameters;
+    Brood__LeaseParameters parameters;
+    if (holder->parameters != NULL) {
+        parameters = *holder->parameters;
+        parameters.n_node_networks = 0; /* they would not fit, and the next session gets them */
+        note.parameters = &parameters;
+    }
     MESSAGE_SET(&note, granted_ms, holder->lease.granted_ms);
     MESSAGE_SET(&note, in_outage, holder->in_outage);
     if (holder->options.records_stale != NULL && *holder->options.records_stale)

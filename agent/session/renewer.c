@@ -57,12 +57,12 @@ struct renewer {
     struct endpoints *servers;
     char *balancer; /* the source of the last grant, if that is no server's own address; or NULL */
     struct attempt attempts[LEASE_REQUESTS_MAX];
-    struct attempt *newest;      /* the one that was sent last */
-    uint64_t switched_ms;        /* since when attempts have gone to its server */
-    uint32_t addresses_digest;   /* of the last node_addresses that the owner is given */
-    uint64_t round_trip_ms;      /* of the last grant */
-    struct deadline next;        /* of the next renewal, hedge or retry */
-    struct lease_holder *holder; /* NULL before the start and after the leave */
+    struct attempt *newest;                    /* the one that was sent last */
+    uint64_t switched_ms;                      /* since when attempts have gone to its server */
+    uint64_t round_trip_ms;                    /* of the last grant */
+    struct deadline next;                      /* of the next renewal, hedge or retry */
+    struct lease_holder *holder;               /* NULL before the start and after the leave */
+    Brood__LeaseParameters *missed_parameters; /* of a grant that the owner did not see; or NULL */
     char *cluster_id;
     uint64_t session, lease_ms;
     int socket;
@@ -96,16 +96,27 @@ static void result_clear(struct result *result)
     *result = (struct result){.session = 0};
 }
 
+/* Only one grant has new parameters, and the owner needs them even if it misses that grant. */
+static void pass_on_parameters(struct renewer *renewer, Brood__LeaseGrant *missed,
+                               Brood__LeaseGrant *next)
+{
+    if (missed != NULL && missed->parameters != NULL) {
+        message_free(renewer->missed_parameters);
+        renewer->missed_parameters = g_steal_pointer(&missed->parameters);
+    }
+    if (next == NULL) return;
+    if (next->parameters == NULL) next->parameters = g_steal_pointer(&renewer->missed_parameters);
+    g_clear_pointer(&renewer->missed_parameters, message_free);
+}
+
 static void notify_owner(struct renewer *renewer, struct result result)
 {
     result.session = renewer->session;
     g_mutex_lock(&renewer->mutex);
     struct result previous = renewer->result;
+    pass_on_parameters(renewer, previous.grant, result.grant);
     renewer->result = result;
     g_mutex_unlock(&renewer->mutex);
-    /* The owner has not seen these addresses, so the next request must ask for them again. */
-    if (previous.grant != NULL && previous.grant->has_addresses_digest)
-        renewer->addresses_digest = 0;
     result_clear(&previous);
     uv_async_send(&renewer->notified);
 }
@@ -209,7 +220,6 @@ static void handle_grant(struct attempt *attempt, Brood__LeaseGrant *grant, cons
     if (!g_str_equal(current, endpoints_current(renewer->servers)))
         next_ms -= MIN(next_ms, lease_limits(lease).hedge_ms);
     if (is_awaited(renewer->newest)) next_ms = MAX(next_ms, renewer->next.due_ms);
-    if (grant->has_addresses_digest) renewer->addresses_digest = grant->addresses_digest;
     if (grant->parameters != NULL) next_ms = now_ms + ACKNOWLEDGE_MS;
     deadline_set(&renewer->next, next_ms);
     notify_owner(renewer, (struct result){.grant = grant, .server = current});
@@ -334,7 +344,6 @@ static bool send_renewal(struct renewer *renewer, const char *server,
     request.credentials_error = credentials_error;
     request.renewal_error = certificate_error;
     request.findings = findings;
-    MESSAGE_SET(&request, addresses_digest, renewer->addresses_digest);
     lease_holder_fill_request(renewer->holder, &request, &report);
     attempt->is_overdue = is_overdue(renewer);
     attempt->is_superseded = false;
@@ -560,6 +569,7 @@ static void renewer_free(uv_handle_t *handle)
     g_free(renewer->balancer);
     g_free(renewer->certificate_error);
     message_free(renewer->findings);
+    message_free(renewer->missed_parameters);
     g_free(renewer->node);
     g_free(renewer);
 }

@@ -22,7 +22,7 @@
 static struct {
     int64_t lease_ms, max_outage_ms, maintenance_ms, retention_ms, node_retention_ms,
         certificate_ms, timeout_ms;
-    char *name, *recovery_key;
+    char *name, *recovery_key, *node_networks;
 } options = {-1, -1, -1, -1, -1, -1, .timeout_ms = TIMEOUT_DEFAULT_MS};
 
 static const struct cli_option wait_options[] = {
@@ -78,6 +78,8 @@ static int change(struct api *api, const Brood__ClusterPatch *patch,
     /* The message cannot express an empty list, which removes all names. */
     if (patch->api_names != NULL && !cJSON_HasObjectItem(fields, "api_names"))
         cJSON_AddArrayToObject(fields, "api_names");
+    if (patch->node_networks != NULL && !cJSON_HasObjectItem(fields, "node_networks"))
+        cJSON_AddArrayToObject(fields, "node_networks");
     g_autofree char *body = cJSON_PrintUnformatted(fields);
     struct api_request request = {.method = "PATCH", .path = "/v1/cluster", .body = body};
     g_auto(api_response) response = {0};
@@ -115,6 +117,8 @@ static const struct cli_option set_options[] = {
      "How long a lost or stopped node without children or data is kept"},
     {"certificate-lifetime", 0, OPTION_DURATION(&options.certificate_ms),
      "Lifetime of the nodes' certificates, up to 365d"},
+    {"node-networks", 0, OPTION_TEXT(&options.node_networks, "A,B"),
+     "Address ranges of the cluster's machines, which are closed to isolated children"},
     {"recovery-key", 0, OPTION_PATH(&options.recovery_key, "FILE"),
      "Replace the recovery key for later backups; a missing FILE is created with a new key"},
     {"files-store", 0, OPTION_TEXT(&store.url, "URL"),
@@ -190,6 +194,10 @@ static int run_cluster_set(const struct invocation *call)
     const Brood__ServerSettings *given = settings_options_given();
     message_borrow_fields(&patch.base, &given->base);
     patch.name = options.name;
+    g_auto(GStrv) networks =
+        options.node_networks != NULL ? g_strsplit(options.node_networks, ",", -1) : NULL;
+    patch.node_networks = networks;
+    patch.n_node_networks = networks != NULL ? g_strv_length(networks) : 0;
     if (options.lease_ms >= 0) MESSAGE_SET(&patch, lease_ms, options.lease_ms);
     if (options.max_outage_ms >= 0) MESSAGE_SET(&patch, max_outage_ms, options.max_outage_ms);
     if (options.certificate_ms >= 0)
@@ -206,7 +214,7 @@ static int run_cluster_set(const struct invocation *call)
     if (error != NULL) return command_fail(EXIT_USAGE, "%s", error->message);
     patch.recovery_public_key = public_key;
     if (selected == NULL && brood__cluster_patch__get_packed_size(&patch) == 0 &&
-        !given->sets_api_names)
+        !given->sets_api_names && networks == NULL)
         return command_fail(EXIT_USAGE, "at least one setting is required, such as --lease");
     return change(call->api, &patch, print_settings);
 }
@@ -221,6 +229,7 @@ const struct command cluster_set_command = {
                    "  brood cluster set --lease 20s\n"
                    "  brood cluster set --snapshot-dir /mnt/backup/brood\n"
                    "  brood cluster set --files-store https://s3.example.com/brood\n"
+                   "  brood cluster set --node-networks 203.0.113.0/24,2001:db8::/48\n"
                    "  brood cluster set --api-names brood.example.org",
     .options = {set_options, settings_options, wait_options},
     .run = run_cluster_set,

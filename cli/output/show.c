@@ -580,5 +580,7 @@ void show_server_settings(const Brood__Cluster *cluster)
                store->url[0] != '\0' ? store->url : "the servers' data directories");
     EACH_REPEATED (const char, name, cluster, api_names)
         printf("API name: %s\n", name);
+    EACH_REPEATED (const char, network, cluster, node_networks)
+        printf("node network: %s\n", network);
     if (cluster->proxy_url != NULL) printf("proxy URL: %s\n", cluster->proxy_url);
 }

@@ -4,6 +4,7 @@
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/tolerance.h"
 #include "lib/base/address.h"
+#include "lib/base/address_range.h"
 #include "lib/base/utc.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/human.h"
@@ -19,6 +20,7 @@
 
 #include <inttypes.h>
 
+#define ADDRESSES_NAMED_BYTES 100
 #define BACKUP_GRACE_MS 30000 /* covers an election if the interval is short */
 
 #define AGENT_WAIT_MAX_MS 3000 /* for a start or a disk write */
@@ -449,6 +451,63 @@ static void evaluate_backups(struct problem_list *list, const struct state *stat
                   since, interval);
 }
 
+static bool has_children_with_gateway(const struct state *state)
+{
+    EACH_WORKLOAD (workload, walk_workloads(state, NULL)) {
+        const struct spec *spec = workload->wanted->spec;
+        if (workload->wanted->count == COUNT_ON_DEMAND ? spec->key_has_gateway : spec->has_gateway)
+            return true;
+    }
+    return false;
+}
+
+/* Adds the address of `host` if it is public, and in none of the `networks`. */
+static void add_open_address(GHashTable *open, const GArray *networks,
+                             const struct cluster_facts *facts, const char *host)
+{
+    g_autofree char *bare = address_without_brackets(host);
+    g_autofree char *text = facts->resolve(bare);
+    struct in6_addr address = address_parse_mapped(text);
+    if (address_scope_of(&address) != ADDRESS_PUBLIC) return;
+    EACH_ELEMENT (const struct address_range, range, networks)
+        if (address_range_contains(range, &address)) return;
+    g_hash_table_add(open, g_steal_pointer(&text));
+}
+
+/* A node's claim closes nothing, because it could name any host. The operator decides. */
+static void evaluate_public_addresses(struct problem_list *list, const struct state *state,
+                                      const struct cluster_facts *facts)
+{
+    if (!has_children_with_gateway(state)) return;
+    g_autoptr(GArray) networks = g_array_new(FALSE, FALSE, sizeof(struct address_range));
+    const Brood__ServerSettings *settings = state_settings(state).servers;
+    EACH_REPEATED (const char, text, settings, node_networks) {
+        struct address_range range;
+        if (address_range_parse(text, &range) == NULL) g_array_append_val(networks, range);
+    }
+    g_autoptr(GHashTable) open = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    EACH_NODE (node, state, NULL)
+        if (!node_is_gone(node) && node->registration->address != NULL)
+            add_open_address(open, networks, facts, node->registration->address);
+    char host[ADDRESS_HOST_SIZE], port[ADDRESS_PORT_SIZE];
+    EACH_SERVER (server, state)
+        if (server->http != NULL && address_split(server->http, host, port))
+            add_open_address(open, networks, facts, host);
+    if (g_hash_table_size(open) == 0) return;
+    g_autoptr(GList) addresses = g_list_sort(g_hash_table_get_keys(open), (GCompareFunc)strcmp);
+    g_autoptr(GString) names = g_string_new(NULL);
+    for (const GList *each = addresses; each != NULL; each = each->next) {
+        bool is_cut = names->len > ADDRESSES_NAMED_BYTES;
+        g_string_append_printf(names, "%s%s", each != addresses ? ", " : "",
+                               is_cut ? "..." : (const char *)each->data);
+        if (is_cut) break;
+    }
+    problem_raise(list, PROBLEM_PUBLIC_NODES, NULL,
+                  "isolated children can connect to every port of these public addresses, which "
+                  "machines of the cluster advertise: %s",
+                  names->str);
+}
+
 void cluster_problems_find(struct problem_list *list, const struct state *state,
                            const struct cluster_facts *facts)
 {
@@ -482,6 +541,7 @@ void cluster_problems_find(struct problem_list *list, const struct state *state,
     evaluate_secrets_keys(list, state);
     evaluate_nodes(list, state, facts);
     evaluate_machines(list, state);
+    evaluate_public_addresses(list, state, facts);
     evaluate_tokens(list, state, facts);
     if (!state_schedules_may_be_ahead(state, facts->wall_ms)) return;
     EACH_CHILD (child, walk_scheduled(state))

@@ -65,8 +65,10 @@ struct cluster_facts {
     uint64_t moves_held_ms;               /* how much longer; 0: moves are not held */
     const Brood__Tolerance *tolerance;
     const Brood__Token *viewer; /* the list's token */
+    /* Returns a known IP address of a host, for g_free, or NULL. It must not block. */
+    char *(*resolve)(const char *host);
 };
-/* O(nodes + tokens + schedules). */
+/* O(nodes + tokens + schedules + workloads). */
 void cluster_problems_find(struct problem_list *list, const struct state *state,
                            const struct cluster_facts *facts);
 

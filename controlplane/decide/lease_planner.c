@@ -186,7 +186,7 @@ static bool plan_fence(Brood__LeaseParameters *parameters, const struct state *s
     return is_alone ? parameters->fence_suspended : parameters->unfenced_node == NULL;
 }
 
-/* ---------------------------------------------------------------- durations */
+/* ---------------------------------------------------------------- settings */
 
 /* Reduces `longest` to the durations of the parameters themselves. */
 static void forget_longer(Brood__LeaseParameters *parameters)
@@ -195,14 +195,19 @@ static void forget_longer(Brood__LeaseParameters *parameters)
     lease_parameters_raise_longest(parameters);
 }
 
-static void plan_durations(Brood__LeaseParameters *parameters, const struct state *state,
-                           uint64_t steady_ms)
+static void plan_settings(Brood__LeaseParameters *parameters, const struct state *state,
+                          uint64_t steady_ms)
 {
     struct cluster_settings settings = state_settings(state);
     bool maintenance = steady_ms < settings.maintenance_until;
     MESSAGE_SET(parameters, maintenance_ms, maintenance ? settings.maintenance_ms : 0);
     MESSAGE_SET(parameters, maintenance_until, maintenance ? settings.maintenance_until : 0);
     state_fill_lease_parameters(state, parameters);
+    while (parameters->n_node_networks > 0)
+        g_free(parameters->node_networks[--parameters->n_node_networks]);
+    g_clear_pointer(&parameters->node_networks, g_free);
+    EACH_REPEATED (const char, network, settings.servers, node_networks)
+        MESSAGE_APPEND(parameters, node_networks, g_strdup(network));
 }
 
 Brood__LeaseParameters *lease_planner_tick(struct lease_planner *planner, const struct state *state,
@@ -221,7 +226,7 @@ Brood__LeaseParameters *lease_planner_tick(struct lease_planner *planner, const 
     bool waits = must_wait(planner, &choice, parameters, now_ms);
 
     if (acknowledged) forget_longer(parameters);
-    plan_durations(parameters, state, steady_ms);
+    plan_settings(parameters, state, steady_ms);
     if (!waits) plan_witnesses(parameters, &choice, acknowledged);
     update_addresses(parameters, state);
     bool fence_is_final = plan_fence(parameters, state, leases, now_ms);
@@ -239,7 +244,10 @@ bool parameters_follow_settings(const struct state *state, uint64_t steady_ms)
 {
     const Brood__LeaseParameters *current = state_lease_parameters(state);
     message_autofree Brood__LeaseParameters *parameters = message_copy(&current->base);
-    plan_durations(parameters, state, steady_ms);
+    plan_settings(parameters, state, steady_ms);
+    if (parameters->n_node_networks != current->n_node_networks) return false;
+    for (size_t i = 0; i < current->n_node_networks; i++)
+        if (!g_str_equal(parameters->node_networks[i], current->node_networks[i])) return false;
     return parameters->lease_ms == current->lease_ms &&
            parameters->max_outage_ms == current->max_outage_ms &&
            parameters->maintenance_until == current->maintenance_until;
@@ -255,7 +263,7 @@ bool parameters_are_final(const struct state *state, uint64_t steady_ms)
     message_autofree Brood__LeaseParameters *parameters = message_copy(&current->base);
     struct choice choice = choose_witnesses(state);
     forget_longer(parameters);
-    plan_durations(parameters, state, steady_ms);
+    plan_settings(parameters, state, steady_ms);
     plan_witnesses(parameters, &choice, true);
     update_addresses(parameters, state);
     return message_equal(&parameters->base, &current->base);

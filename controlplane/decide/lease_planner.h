@@ -25,8 +25,8 @@ Brood__LeaseParameters *lease_planner_tick(struct lease_planner *planner, const 
                                            const struct leases *leases, uint64_t now_ms,
                                            uint64_t steady_ms);
 
-/* Whether the state's parameters have the lease, the outage limit and the maintenance window of its
- * settings. O(1). */
+/* Whether the state's parameters have the lease, the outage limit, the maintenance window and the
+ * node networks of its settings. */
 bool parameters_follow_settings(const struct state *state, uint64_t steady_ms);
 /* Whether the planner will propose nothing more until a setting or a node changes. O(nodes). */
 bool parameters_are_final(const struct state *state, uint64_t steady_ms);

@@ -246,6 +246,8 @@ ROW(SLOW_RENEWALS, WARNING, NODE, "A node renews its lease slowly",
 /* Only a warning, because everything works if the node is on the same machine as the servers. */
 ROW(LOOPBACK_NODES, WARNING, NODE, "A node advertises a loopback address",
     "set the agent's --http (and --advertise, if used) to a network address of its machine")
+ROW(PUBLIC_NODES, WARNING, CLUSTER, "Isolated children can connect to machines of the cluster",
+    "list the machines' public addresses or ranges with 'brood cluster set --node-networks A,B'")
 ROW(WEAK_CONTAINMENT, WARNING, NODE, "A node runs children without cgroups",
     "give the agent a writable cgroup v2, on Linux 5.14 or later; its log names the obstacle")
 ROW(AGENT_OUTDATED_CODE, WARNING, NODE, "An agent runs a replaced program or library",

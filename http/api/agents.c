@@ -102,15 +102,6 @@ static bool check_isolation(const Brood__AgentRegistration *registration, struct
     if (obstacle != NULL && strlen(obstacle) > LIMIT_TEXT_BYTES)
         return fault_set(fault, FAULT_INVALID, "/isolation_obstacle",
                          "'isolation_obstacle' must not exceed %d bytes", LIMIT_TEXT_BYTES);
-    if (registration->n_ip_addresses > LIMIT_NODE_ADDRESSES)
-        return fault_set(fault, FAULT_INVALID, "/ip_addresses",
-                         "'ip_addresses' must not exceed %d entries", LIMIT_NODE_ADDRESSES);
-    for (size_t i = 0; i < registration->n_ip_addresses; i++) {
-        const char *address = registration->ip_addresses[i];
-        if (g_hostname_is_ip_address(address) && strlen(address) < INET6_ADDRSTRLEN) continue;
-        g_autofree char *field = g_strdup_printf("/ip_addresses/%zu", i);
-        return fault_set(fault, FAULT_INVALID, field, "'%.64s' is not an IP address", address);
-    }
     return true;
 }
 
@@ -175,25 +166,6 @@ void agents_register(struct request *request)
 
 /* ------------------------------------------------------------------ leases */
 
-/* Adds the addresses of all nodes, unless the agent has them. After a change every agent needs
- * them, so the thread keeps their list. `grant` borrows it until the thread's next call. */
-static void add_node_addresses(struct http_thread *thread, const struct state *state,
-                               uint32_t agent_digest, Brood__LeaseGrant *grant)
-{
-    uint32_t digest = state_addresses_digest(state);
-    if (agent_digest == digest) return;
-    if (thread->addresses_digest != digest) {
-        g_ptr_array_set_size(thread->node_addresses, 0);
-        EACH_NODE (node, state, NULL)
-            EACH_REPEATED (const char, address, node->registration, ip_addresses)
-                g_ptr_array_add(thread->node_addresses, g_strdup(address));
-        thread->addresses_digest = digest;
-    }
-    MESSAGE_SET(grant, addresses_digest, digest);
-    grant->n_node_addresses = thread->node_addresses->len;
-    grant->node_addresses = (char **)thread->node_addresses->pdata;
-}
-
 static void lease_done(struct request *request, struct operation *operation)
 {
     if (operation->result.fault.code != FAULT_NONE) {
@@ -216,7 +188,6 @@ static void lease_done(struct request *request, struct operation *operation)
         agent_facts_ask_renewal(request->thread->server->agent_facts, request->arguments[0],
                                 authority->version, sender_date_ms(request)))
         MESSAGE_SET(&response, renew_certificate, true);
-    add_node_addresses(request->thread, state, request->write.addresses_digest, &response);
     shared_state_done(request->thread->plane->state);
     response_message(request, MHD_HTTP_OK, &response.base);
 }
@@ -229,7 +200,6 @@ void agents_lease(struct request *request)
     if (body == NULL) return;
     agent_facts_record(request->thread->server->agent_facts, request->arguments[0],
                        &request->certificate, body);
-    request->write.addresses_digest = body->addresses_digest;
     if (!body->has_session)
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     else request_renew(request, request->arguments[0], body, lease_done);

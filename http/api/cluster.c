@@ -62,6 +62,8 @@ static void describe_server_settings(Brood__Cluster *cluster,
     if (settings->backup_at != 0) MESSAGE_SET(cluster, backup_at, settings->backup_at);
     EACH_REPEATED (const char, name, settings->servers, api_names)
         MESSAGE_APPEND(cluster, api_names, g_strdup(name));
+    EACH_REPEATED (const char, network, settings->servers, node_networks)
+        MESSAGE_APPEND(cluster, node_networks, g_strdup(network));
 }
 
 void cluster_get(struct request *request)
@@ -152,6 +154,7 @@ void cluster_patch(struct request *request)
     put.cluster_name = patch->name;
     message_borrow_fields(&settings.base, &patch->base);
     MESSAGE_SET(&settings, sets_api_names, cJSON_HasObjectItem(fields, "api_names"));
+    MESSAGE_SET(&settings, sets_node_networks, cJSON_HasObjectItem(fields, "node_networks"));
     put.settings = &settings;
     if (patch->files_store != NULL)
         files_store_select(request, patch->files_store, &put, patch_done);

@@ -17,6 +17,7 @@
 #include "http/core/thread_state.h"
 #include "lib/base/clock.h"
 #include "lib/base/message.h"
+#include "lib/base/threads/resolver.h"
 #include "lib/model/auth/token_rules.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
@@ -130,7 +131,8 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
                                         .wall_ms = clock_wall_ms(),
                                         .moves_held_ms = thread->status.moves_held_ms,
                                         .tolerance = tolerance,
-                                        .viewer = viewer};
+                                        .viewer = viewer,
+                                        .resolve = resolver_peek_one};
     cluster_problems_find(list, state, &facts);
     add_servers(list, thread, state);
     const struct rotation_facts rotation = authority_facts(thread);

@@ -98,7 +98,6 @@ struct request_write {
     /* For a command that was derived from the state. It is called instead of responding if the
      * refusal is retryable, and may write again. NULL: the refusal is the response. */
     request_step *derive_again;
-    uint32_t addresses_digest; /* of a LeaseRequest */
 };
 
 /* See response.h. */

@@ -59,9 +59,6 @@ struct http_thread {
     uv_timer_t close_timer; /* while it is closing, and calls are in progress */
     uint64_t close_by_ms;
 
-    GPtrArray *node_addresses; /* char *: the IP addresses of all nodes, as last sent to an agent */
-    uint32_t addresses_digest; /* their state_addresses_digest; 0 before the first use */
-
     struct server_status status;
     uint64_t status_at_ms; /* when it was read, in the loop's time */
     bool status_known;

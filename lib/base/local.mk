@@ -10,6 +10,7 @@ PROC_SOURCES = \
 lib_base_libbase_a_SOURCES = \
 	$(PROC_SOURCES) \
 	lib/base/address.c lib/base/address.h \
+	lib/base/address_range.c lib/base/address_range.h \
 	lib/base/clock.h \
 	lib/base/compare.h \
 	lib/base/deadline.c lib/base/deadline.h \

@@ -3,6 +3,7 @@
 #include "lib/base/each.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
+#include "lib/model/server_settings.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <inttypes.h>
@@ -200,6 +201,9 @@ bool lease_parameters_check(const Brood__LeaseParameters *parameters, const char
                          REQUEST_KEY_LENGTH_MAX);
     if (parameters->unfenced_node != NULL && !name_is_valid(parameters->unfenced_node))
         return fault_set(fault, FAULT_INVALID, path, "'unfenced_node' must be a valid name");
+    if (!server_settings_check_networks(parameters->node_networks, parameters->n_node_networks,
+                                        fault))
+        return false;
     if (!check_witness_set(parameters->witnesses, path, fault)) return false;
     return check_witness_set(parameters->next_witnesses, path, fault);
 }

@@ -45,7 +45,8 @@
 #define LIMIT_CALL_MEMBERS 1000                /* of a group that is called, or published to */
 #define LIMIT_REPLIES_BYTES (8u * 1024 * 1024) /* of one call to a group, together */
 #define LIMIT_PATH_BYTES 4095
-#define LIMIT_NODE_ADDRESSES 32 /* IP addresses that one node registers */
+#define LIMIT_NODE_NETWORKS 256 /* address ranges in the setting `node_networks` */
+#define LIMIT_ALLOW_RULES 32    /* in a spec's `isolation.allow` */
 #define LIMIT_USER_BYTES 256    /* the name of a user or a group */
 #define LIMIT_PORTS 16
 #define LIMIT_GROUPS 32

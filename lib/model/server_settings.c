@@ -1,5 +1,6 @@
 #include "lib/model/server_settings.h"
 #include "lib/base/address.h"
+#include "lib/base/address_range.h"
 #include "lib/base/hex.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
@@ -54,6 +55,25 @@ static bool check_api_names(const Brood__ServerSettings *settings, struct fault 
     return true;
 }
 
+bool server_settings_check_networks(char *const *networks, size_t count, struct fault *fault)
+{
+    if (count > LIMIT_NODE_NETWORKS)
+        return fault_set(fault, FAULT_INVALID, "/node_networks",
+                         "there can be at most %d node networks", LIMIT_NODE_NETWORKS);
+    for (size_t i = 0; i < count; i++) {
+        struct address_range range;
+        const char *problem = address_range_parse(networks[i], &range);
+        if (problem == NULL && range.port == 0) continue;
+        g_autofree char *field = g_strdup_printf("/node_networks/%zu", i);
+        g_autofree char *text = g_strescape(networks[i], NULL);
+        return fault_set(fault, FAULT_INVALID, field,
+                         "invalid node network '%.64s': expected an IP address, or the first "
+                         "address of a range and its prefix, such as 203.0.113.0/24",
+                         text);
+    }
+    return true;
+}
+
 static bool is_directory_name(const char *path)
 {
     for (const char *at = path; *at != '\0'; at++)
@@ -89,6 +109,8 @@ bool server_settings_check(const Brood__ServerSettings *settings, struct fault *
         return fault_set(fault, FAULT_INVALID, "/recovery_public_key",
                          "the public key must have %d hexadecimal digits in lower case",
                          KEY_DIGITS);
+    if (!server_settings_check_networks(settings->node_networks, settings->n_node_networks, fault))
+        return false;
     return check_api_names(settings, fault);
 }
 
@@ -106,6 +128,10 @@ Brood__ServerSettings *server_settings_merge(const Brood__ServerSettings *base,
     if (changes->sets_api_names) {
         MESSAGE_SET(&merged, sets_api_names, true);
         MESSAGE_BORROW(&merged, api_names, changes);
+    }
+    if (changes->sets_node_networks) {
+        MESSAGE_SET(&merged, sets_node_networks, true);
+        MESSAGE_BORROW(&merged, node_networks, changes);
     }
     return message_copy(&merged.base);
 }

@@ -1,7 +1,7 @@
 /* server_settings.h — the settings that all servers of a cluster share: the backup policy, the
- * names of the API and the URL of the proxy. The same message describes the stored settings and a
- * change to them; an absent field has never been set, or is not changed. Pure; any thread; all
- * arguments are borrowed. */
+ * names of the API, the URL of the proxy and the nodes' networks. The same message describes the
+ * stored settings and a change to them; an absent field has never been set, or is not changed.
+ * Pure; any thread; all arguments are borrowed. */
 #ifndef BROOD_MODEL_SERVER_SETTINGS_H
 #define BROOD_MODEL_SERVER_SETTINGS_H
 
@@ -10,6 +10,8 @@
 
 /* Validates untrusted settings. Fails with FAULT_INVALID and the field of ClusterPatch. */
 bool server_settings_check(const Brood__ServerSettings *settings, struct fault *fault);
+/* The part of it for `node_networks`. */
+bool server_settings_check_networks(char *const *networks, size_t count, struct fault *fault);
 
 /* Returns `base` with the fields that `changes` sets, for message_free. */
 Brood__ServerSettings *server_settings_merge(const Brood__ServerSettings *base,

@@ -359,11 +359,6 @@ size_t state_node_count(const struct state *state)
     return (size_t)g_tree_nnodes(state->nodes);
 }
 
-uint32_t state_addresses_digest(const struct state *state)
-{
-    return MAX(state->addresses_sum, 1);
-}
-
 size_t state_node_child_count(const struct state *state, const char *node)
 {
     const struct node_slot *slot = state_node_slot(state, node);

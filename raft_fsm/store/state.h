@@ -55,12 +55,14 @@ struct spec {
     bool exposed : 1; /* it has `expose` */
     bool may_run_twice : 1;
     bool has_time_limit : 1;
-    bool scheduled : 1;     /* it has a schedule: see schedules.h */
-    bool bound : 1;         /* to its data: see data_locations.h */
-    bool saved : 1;         /* its files are: see child_files.h */
-    bool has_state : 1;     /* it has a state directory that is not shared */
-    bool has_shared : 1;    /* it has one that is */
-    bool has_readiness : 1; /* it is not ready as soon as it starts */
+    bool scheduled : 1;       /* it has a schedule: see schedules.h */
+    bool bound : 1;           /* to its data: see data_locations.h */
+    bool saved : 1;           /* its files are: see child_files.h */
+    bool has_state : 1;       /* it has a state directory that is not shared */
+    bool has_shared : 1;      /* it has one that is */
+    bool has_readiness : 1;   /* it is not ready as soon as it starts */
+    bool has_gateway : 1;     /* it is isolated with `network: outbound` */
+    bool key_has_gateway : 1; /* the same for the key of an on-demand service */
     uint8_t packed[];
 };
 DEFINE_RECORD_REF(spec_ref, struct spec)
@@ -390,9 +392,6 @@ void state_child_counts(const struct state *state, size_t *counts, size_t size);
 /* Stops that had to kill, among the commands that this server has applied since its start. */
 uint64_t state_kill_count(const struct state *state);
 size_t state_node_child_count(const struct state *state, const char *node);
-/* A hash of the `ip_addresses` of all nodes, in any order. Never 0, which stands for an agent that
- * has none of them. O(1). */
-uint32_t state_addresses_digest(const struct state *state);
 /* The highest wanted_index that any of the node's assignments has had. */
 uint64_t state_node_wanted_index(const struct state *state, const char *node);
 struct supervisor_counts {

@@ -126,7 +126,6 @@ struct state {
     GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */
     GHashTable *node_names;     /* name → node_slot, for look-ups */
     GTree *nodes_by_session;    /* node_record, borrowed; the oldest session first */
-    uint32_t addresses_sum;     /* of the hashes of the nodes' IP addresses, modulo 2^32 */
     size_t overlapping;         /* children that may live twice */
     GTree *groups;              /* see child_sets_new */
     struct availability *availability;

@@ -347,14 +347,6 @@ static int compare_wanted(const void *a, const void *b)
                ?: strcmp(left->name, right->name);
 }
 
-static uint32_t sum_addresses(const struct node_record *node)
-{
-    uint32_t sum = 0;
-    EACH_REPEATED (const char, address, node->registration, ip_addresses)
-        sum += (uint32_t)hash_pair(address, "");
-    return sum;
-}
-
 void state_load_node(struct state *state, struct node_record *node, uint64_t wanted_index)
 {
     struct node_slot *slot = state_node_slot(state, node->name);
@@ -366,10 +358,8 @@ void state_load_node(struct state *state, struct node_record *node, uint64_t wan
         g_tree_steal(state->nodes, node->name); /* the key belongs to the old record */
         g_hash_table_remove(state->node_names, node->name);
         g_tree_remove(state->nodes_by_session, slot->record);
-        state->addresses_sum -= sum_addresses(slot->record);
         node_unref(slot->record);
     }
-    state->addresses_sum += sum_addresses(node);
     slot->record = node;
     slot->progress_ms = state->steady_ms;
     g_tree_insert(state->nodes, node->name, slot);
@@ -432,7 +422,6 @@ void state_remove_node(struct state *state, const char *name)
                     NULL);
     per_node_touch(state, name);
     exposed_record_node(state, old, NULL);
-    state->addresses_sum -= sum_addresses(old);
     g_hash_table_remove(state->node_names, name);
     g_tree_remove(state->nodes_by_session, old);
     g_tree_remove(state->nodes, name);

@@ -3,6 +3,7 @@
 #include "lib/base/compare.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
@@ -89,6 +90,10 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->partition = (uint8_t)spec_partition(message);
     spec->channel = message->channel;
     spec->exposed = message->expose != NULL;
+    bool is_outbound =
+        message->isolation == NULL || message->isolation->network == NETWORK(OUTBOUND);
+    spec->has_gateway = is_outbound && isolation_is_wanted(message, false);
+    spec->key_has_gateway = is_outbound && isolation_is_wanted(message, true);
     spec->may_run_twice = message->may_run_twice;
     spec->scheduled =
         message->schedule != NULL && message->restart == BROOD__RESTART_POLICY__TEMPORARY;

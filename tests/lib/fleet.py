@@ -29,7 +29,7 @@ class Agent:
         self.client = fleet.client(fleet.context_of(self.name))
         self.renewer = fleet.client(self.client.context)
         self.renews_at = self.polls_at = self.reports_at = fleet.server_of(number)
-        self.session = self.min_index = self.sequence = self.addresses_digest = 0
+        self.session = self.min_index = self.sequence = 0
         self.lease, self.phase, self.granted = 10.0, random.random(), monotonic()
         self.poll_s, self.period, self.grant, self.parameters_version = 5.0, 2.0, None, 0
         self.running, self.unreported, self.loop = {}, [], fleet.loop
@@ -72,20 +72,19 @@ class Agent:
 
     def lease_request(self):
         if not self.parameters_version:
-            return f'{{"session":{self.session},"addresses_digest":{self.addresses_digest}}}'
+            return f'{{"session":{self.session}}}'
         term, stamp_ms, received = self.grant
         return (
             f'{{"session":{self.session},"parameters_version":{self.parameters_version},'
             f'"parameters_applied":true,'
             f'"terms_version":{self.parameters_version},"terms_applied":true,'
-            f'"assignments_index":{self.index},"addresses_digest":{self.addresses_digest},'
+            f'"assignments_index":{self.index},'
             f'"witness":{{"term":{term},"stamp_ms":{stamp_ms},'
             f'"since_stamp_ms":{int((monotonic() - received) * 1000)},"since_vouch_ms":1000000}}}}'
         )
 
     def apply_grant(self, grant):
         """An older build, beside which a benchmark may run, calls the parameters terms."""
-        self.addresses_digest = grant.get("addresses_digest") or self.addresses_digest
         if "duration_ms" in grant:
             self.lease = grant["duration_ms"] / 1000
             self.grant = grant["term"], grant["stamp_ms"], monotonic()

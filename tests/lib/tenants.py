@@ -13,6 +13,7 @@ FILE_SERVER = {
     + ["${BROOD_PORT_HTTP}"],
 }
 METADATA_ADDRESS = "169.254.169.254"
+PRIVATE_ADDRESS = "172.31.0.2"
 # The numbers of two system calls, for which libc has no functions.
 ADD_KEY, KEYCTL = {"x86_64": (248, 250), "aarch64": (217, 219)}.get(os.uname().machine, (0, 0))
 KEYCTL_SEARCH, USER_KEYRING, CLONE_NEWUSER = 10, -4, 1 << 28
@@ -39,8 +40,8 @@ ABSTRACT_LISTENER = python(
 def attempts(victim, node, mark):
     """Maps descriptions to shell commands. `victim` is the key "alice" as the API shows it, with
     the result of prepare_victim. `node` has its `address`, the path of a `socket` in /run, and the
-    port of the `proxy`. It can reach port 80 of METADATA_ADDRESS, and anyone can write to its
-    /var/lib/open."""
+    port of the `proxy`. It can reach port 80 of METADATA_ADDRESS and of PRIVATE_ADDRESS, and anyone
+    can write to its /var/lib/open."""
     proxy_port = node["proxy"]
     pid, port = victim["pid"], victim["ports"].get("http", 8080)
     unix = "socket.socket(socket.AF_UNIX).connect"
@@ -66,6 +67,7 @@ def attempts(victim, node, mark):
         "connect to the proxy at the node's address": connect(node["address"], proxy_port),
         "connect to a socket of the node": python(f"{unix}('{node['socket']}')"),
         "connect to the metadata service": connect(METADATA_ADDRESS, 80),
+        "connect to a private network": connect(PRIVATE_ADDRESS, 80),
         "find the proxy's port taken": "! " + python(f"socket.socket().bind(('', {proxy_port}))"),
         "gain privileges": "grep 'NoNewPrivs:.0' /proc/self/status",
         "create a user namespace": python(f"sys.exit(libc.unshare({CLONE_NEWUSER}))"),

@@ -1,6 +1,7 @@
 /* fake_agent_parts.c — empty versions of the agent's parts that the simulation does not need
  * (output, HTTP, status, usage), and agent/processes/warden_link.h over the simulated kernel. */
 #include "agent/helpers/warden/kernel/node_memory.h"
+#include "agent/isolation/node_isolation.h"
 #include "agent/launch/worker_libraries.h"
 #include "agent/leave/stop_signal.h"
 #include "agent/session/loop_thread.h"
@@ -44,29 +45,6 @@ void logs_on_exceeded_limit(struct logs *logs,
 const char *node_isolation_obstacle(void)
 {
     return "the kernel is simulated";
-}
-
-void node_isolation_describe(Brood__AgentRegistration *registration)
-{
-    registration->isolation_obstacle = g_strdup(node_isolation_obstacle());
-}
-
-struct node_isolation *node_isolation_open(uv_loop_t *loop, const char *data_dir)
-{
-    (void)loop;
-    (void)data_dir;
-    return (struct node_isolation *)&nothing;
-}
-
-void node_isolation_close(struct node_isolation *isolation)
-{
-    (void)isolation;
-}
-
-void node_isolation_record_grant(struct node_isolation *isolation, const Brood__LeaseGrant *grant)
-{
-    (void)isolation;
-    (void)grant;
 }
 
 void logs_detach_all(struct logs *logs)

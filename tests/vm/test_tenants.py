@@ -16,6 +16,13 @@ NODE_SERVICES = f"""
 ip address add {tenants.METADATA_ADDRESS}/32 dev lo
 install -d -m 1777 /var/lib/open
 systemd-run python3 -m http.server -b {tenants.METADATA_ADDRESS} 80
+ip netns add lan
+ip link add lan0 up type veth peer name lan1 netns lan
+ip -n lan address add {tenants.PRIVATE_ADDRESS} dev lan1
+ip -n lan link set lan1 up
+ip -n lan route add default dev lan1
+ip route add {tenants.PRIVATE_ADDRESS} dev lan0
+systemd-run ip netns exec lan python3 -m http.server 80
 """
 WITH_QUOTAS = """
 systemctl stop brood-agent

@@ -1,15 +1,18 @@
 /* brood-gateway — turns the packets of one isolated child into ordinary sockets on its node, with
- * libslirp (docs/design/isolation.md#outbound-connections). The child's runner starts it when the
- * first packet arrives; see gateway_program.h. It has one thread, and runs without privileges. */
+ * libslirp (docs/design/isolation.md#outbound-connections). The child's runner starts it when a
+ * packet arrives, and it exits when it is idle; see gateway_program.h. It has one thread, and runs
+ * without privileges. */
 #include "agent/isolation/decide/gateway_program.h"
-#include "agent/isolation/decide/packet_filter.h"
+#include "agent/isolation/decide/outbound_rules.h"
+#include "agent/isolation/decide/packets.h"
+#include "agent/isolation/decide/resolv_conf.h"
 #include "agent/isolation/own_addresses.h"
 #include "agent/isolation/syscall_filter.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/helper_user.h"
-#include "lib/base/proc/kernel_files.h"
 #include "lib/model/spec/isolation.h"
 #include <arpa/inet.h>
 #include <errno.h>
@@ -30,20 +33,27 @@
 #define SLIRP_BUFFER_SIZE (128 * 1024) /* it has two for each connection */
 #define PACKETS_PER_TURN 64
 #define RULES_REUSE_MS 1000
-#define END_SILENCE_MS 20 /* after the child's end, until nothing seems to be left */
-#define END_MS 1500       /* the runner waits longer */
+#define FILE_BYTES_MAX 65536
+#define REFUSALS_MAX 16 /* that are logged during the life of a child's process */
+#define IDLE_MS 10000
+#define DATAGRAM_IDLE_MS 240000 /* for this long, libslirp keeps the port for a peer's replies */
+#define END_SILENCE_MS 20       /* after the child's end, until nothing seems to be left */
+#define END_MS 1500             /* the runner waits longer */
 
 enum { TUN_SOURCE, CONTROL_SOURCE, OWN_SOURCES };
 
 struct gateway {
     Slirp *slirp;
-    int directory; /* has the NODE_ADDRESSES_FILE */
+    int directory; /* has the OUTBOUND_FILE */
     int routes;    /* for own_addresses_include */
-    GArray *nodes; /* struct in6_addr; NULL while they are unknown */
-    GArray *ports; /* uint16_t */
-    uint64_t nodes_until_ms, next_sweep_ms;
-    GHashTable *sockets; /* the set of libslirp's descriptors */
-    GArray *sources;     /* struct pollfd: ours, and then those of libslirp */
+    bool has_api;
+    char **allow;
+    struct outbound_rules *rules; /* NULL while they are unknown */
+    struct name_servers name_servers;
+    uint64_t rules_until_ms, next_sweep_ms;
+    uint64_t needed_until_ms; /* because of recent packets */
+    GHashTable *sockets;      /* the set of libslirp's descriptors */
+    GArray *sources;          /* struct pollfd: ours, and then those of libslirp */
 };
 
 /* libslirp speaks Ethernet, and the TUN device only IP. */
@@ -55,32 +65,68 @@ static const uint8_t child_link_address[ETH_ALEN] = {0x02, 0, 0, 0, 0, 0x02};
     _exit(EXIT_FAILURE);
 }
 
-/* ---------------------------------------------------------------- the nodes' addresses */
+/* ---------------------------------------------------------------- the rules */
 
-/* Returns NULL if the file cannot be read. */
-static GArray *read_nodes(int directory)
+/* Returns the text, which is valid until the next call, or NULL. */
+static const char *read_file(int directory, const char *path)
 {
-    struct lines lines;
-    if (!lines_open(&lines, directory, NODE_ADDRESSES_FILE)) return NULL;
-    GArray *nodes = g_array_new(FALSE, FALSE, sizeof(struct in6_addr));
-    for (char line[INET6_ADDRSTRLEN]; lines_next(&lines, line, sizeof line);) {
-        struct in6_addr address = address_parse_mapped(line);
-        g_array_append_val(nodes, address);
-    }
-    lines_close(&lines);
-    g_array_sort(nodes, packet_compare_addresses);
-    return nodes;
+    static char text[FILE_BYTES_MAX];
+    autoclose int file = openat(directory, path, O_RDONLY | O_CLOEXEC);
+    ssize_t size = file >= 0 ? read(file, text, sizeof text - 1) : -1;
+    if (size < 0) return NULL;
+    text[size] = '\0';
+    return text;
 }
 
 /* Reading fails while the child has used up all descriptors, and its connections must go on. */
-static void refresh_nodes(struct gateway *gateway)
+static void refresh_rules(struct gateway *gateway)
 {
-    GArray *nodes =
-        clock_boot_ms() >= gateway->nodes_until_ms ? read_nodes(gateway->directory) : NULL;
-    if (nodes == NULL) return;
-    if (gateway->nodes != NULL) g_array_unref(gateway->nodes);
-    gateway->nodes = nodes;
-    gateway->nodes_until_ms = clock_boot_ms() + RULES_REUSE_MS;
+    const char *text = read_file(AT_FDCWD, "/etc/resolv.conf");
+    if (text != NULL) gateway->name_servers = resolv_conf_name_servers(text);
+    text = read_file(gateway->directory, OUTBOUND_FILE);
+    if (text == NULL) return;
+    outbound_rules_free(gateway->rules);
+    gateway->rules =
+        outbound_rules_new(gateway->allow, g_strv_length(gateway->allow), gateway->has_api, text);
+    gateway->rules_until_ms = clock_boot_ms() + RULES_REUSE_MS;
+}
+
+/* Returns whether this destination is new, and is among the first REFUSALS_MAX. */
+static bool note_refusal(const struct in6_addr *address, uint16_t port)
+{
+    struct {
+        struct in6_addr address;
+        uint32_t port;
+    } noted[REFUSALS_MAX], refusal = {*address, port};
+    ssize_t size = pread(GATEWAY_REFUSALS_FD, noted, sizeof noted, 0);
+    if (size < 0 || size == sizeof noted) return false;
+    for (size_t i = 0; i < (size_t)size / sizeof refusal; i++)
+        if (memcmp(&noted[i], &refusal, sizeof refusal) == 0) return false;
+    return pwrite(GATEWAY_REFUSALS_FD, &refusal, sizeof refusal, size) == sizeof refusal;
+}
+
+/* Tells the child's log why not. */
+static bool admit_address(const struct gateway *gateway, const struct packet_header *header,
+                          const struct in6_addr *address)
+{
+    /* A later segment can only continue a connection that was admitted. */
+    bool is_own =
+        header->kind != PACKET_LATER_SEGMENT && own_addresses_include(gateway->routes, address);
+    enum outbound_verdict verdict =
+        outbound_rules_judge(gateway->rules, address, header->port, is_own);
+    if (verdict == OUTBOUND_OPEN) return true;
+    if (!note_refusal(address, header->port)) return false;
+    g_autofree char *text = outbound_rules_explain(verdict, address, header->port);
+    dprintf(STDOUT_FILENO, "brood: %s\n", text);
+    return false;
+}
+
+static bool admit(const struct gateway *gateway, const struct packet_header *header)
+{
+    struct in6_addr translated;
+    if (!admit_address(gateway, header, &header->destination)) return false;
+    if (!address_translate_to_ip4(&header->destination, &translated)) return true;
+    return admit_address(gateway, header, &translated);
 }
 
 /* ---------------------------------------------------------------- packets */
@@ -91,14 +137,46 @@ static void send_to_child(const void *packet, size_t size)
     (void)ignored; /* a network may lose packets */
 }
 
+static void record_packet(struct gateway *gateway, const struct packet_header *header)
+{
+    bool may_get_late_replies = header->kind == PACKET_DATAGRAM && header->port != DNS_PORT &&
+                                header->source_port != DNS_PORT;
+    uint64_t until_ms = clock_boot_ms() + (may_get_late_replies ? DATAGRAM_IDLE_MS : IDLE_MS);
+    gateway->needed_until_ms = MAX(gateway->needed_until_ms, until_ms);
+}
+
+static struct in6_addr child_address(bool is_ip4)
+{
+    return address_parse_mapped(is_ip4 ? PRIVATE_IP4_CHILD : PRIVATE_IP6_CHILD);
+}
+
+/* Reverses what handle_packet did to the query. */
+static void send_from_alias(const struct gateway *gateway, int alias, const uint8_t *packet,
+                            size_t size, const struct packet_header *header)
+{
+    if (!IN6_ARE_ADDR_EQUAL(&header->source, &gateway->name_servers.addresses[alias])) return;
+    g_autofree uint8_t *copy = g_memdup2(packet, size);
+    struct in6_addr child = child_address(header->is_ip4);
+    packet_forward(copy, header, &child);
+    send_to_child(copy, size);
+}
+
 static ssize_t on_frame(const void *frame, size_t size, void *data)
 {
-    (void)data;
-    struct ether_header header;
-    if (size < sizeof header) return (ssize_t)size;
-    memcpy(&header, frame, sizeof header);
-    if (header.ether_type != htons(ETHERTYPE_ARP))
-        send_to_child((const uint8_t *)frame + sizeof header, size - sizeof header);
+    struct gateway *gateway = data;
+    struct ether_header link;
+    if (size < sizeof link) return (ssize_t)size;
+    memcpy(&link, frame, sizeof link);
+    if (link.ether_type == htons(ETHERTYPE_ARP)) return (ssize_t)size;
+    const uint8_t *packet = (const uint8_t *)frame + sizeof link;
+    struct packet_header header;
+    int alias = -1;
+    if (packet_read(packet, size - sizeof link, &header)) {
+        record_packet(gateway, &header);
+        if (header.source_port == DNS_PORT) alias = name_server_find_alias(&header.destination);
+    }
+    if (alias >= 0) send_from_alias(gateway, alias, packet, size - sizeof link, &header);
+    else send_to_child(packet, size - sizeof link);
     return (ssize_t)size;
 }
 
@@ -112,53 +190,61 @@ static void send_to_slirp(Slirp *slirp, uint16_t type, uint8_t *frame, size_t si
 }
 
 /* libslirp sends nothing to an address before it knows the link-layer address that has it. */
-static void announce_child(Slirp *slirp)
+static void announce(Slirp *slirp, struct in6_addr address)
 {
     uint8_t frame[ETH_HLEN + PACKET_CONTROL_SIZE_MAX];
+    if (!IN6_IS_ADDR_V4MAPPED(&address)) {
+        size_t size = packet_write_advertisement(&address, child_link_address, frame + ETH_HLEN);
+        send_to_slirp(slirp, ETHERTYPE_IPV6, frame, size);
+        return;
+    }
     struct ether_arp arp = {.ea_hdr = {.ar_hrd = htons(ARPHRD_ETHER),
                                        .ar_pro = htons(ETHERTYPE_IP),
                                        .ar_hln = ETH_ALEN,
                                        .ar_pln = sizeof(in_addr_t),
                                        .ar_op = htons(ARPOP_REPLY)}};
     memcpy(arp.arp_sha, child_link_address, ETH_ALEN);
-    inet_pton(AF_INET, PRIVATE_IP4_CHILD, arp.arp_spa);
+    memcpy(arp.arp_spa, &address.s6_addr32[3], sizeof arp.arp_spa);
     memcpy(frame + ETH_HLEN, &arp, sizeof arp);
     send_to_slirp(slirp, ETHERTYPE_ARP, frame, sizeof arp);
-    size_t size = packet_write_advertisement(child_link_address, frame + ETH_HLEN);
-    send_to_slirp(slirp, ETHERTYPE_IPV6, frame, size);
 }
 
-static void handle_packet(const struct gateway *gateway, uint8_t *frame, size_t size)
+/* Returns the name server for which the packet's destination is an alias, or NULL. */
+static const struct in6_addr *find_name_server(const struct gateway *gateway,
+                                               const struct packet_header *header)
 {
-    const uint8_t *packet = frame + ETH_HLEN;
-    uint8_t refusal[PACKET_CONTROL_SIZE_MAX];
-    struct packet_rules rules = {.nodes = (const void *)gateway->nodes->data,
-                                 .node_count = gateway->nodes->len,
-                                 .allowed_ports = (const void *)gateway->ports->data,
-                                 .port_count = gateway->ports->len};
-    struct in6_addr address;
-    if (packet_may_open_socket(packet, size, &address))
-        rules.is_local = own_addresses_include(gateway->routes, &address);
-    switch (packet_judge(&rules, packet, size)) {
-    case PACKET_PASSES:
-        send_to_slirp(gateway->slirp, packet[0] >> 4 == 4 ? ETHERTYPE_IP : ETHERTYPE_IPV6, frame,
-                      size);
-        break;
-    case PACKET_IS_REFUSED:
-        send_to_child(refusal, packet_write_refusal(packet, size, refusal));
-        break;
-    case PACKET_IS_DROPPED: break;
+    int alias = header->port == DNS_PORT ? name_server_find_alias(&header->destination) : -1;
+    if (alias < 0 || IN6_IS_ADDR_UNSPECIFIED(&gateway->name_servers.addresses[alias])) return NULL;
+    return &gateway->name_servers.addresses[alias];
+}
+
+static void handle_packet(struct gateway *gateway, uint8_t *frame, size_t size)
+{
+    uint8_t *packet = frame + ETH_HLEN;
+    struct packet_header header;
+    if (!packet_read(packet, size, &header)) return;
+    if (header.kind == PACKET_FIRST_SEGMENT || clock_boot_ms() >= gateway->rules_until_ms)
+        refresh_rules(gateway);
+    if (gateway->rules == NULL) return;
+    const struct in6_addr *name_server = find_name_server(gateway, &header);
+    if (name_server == NULL && !admit(gateway, &header)) {
+        uint8_t refusal[PACKET_CONTROL_SIZE_MAX];
+        send_to_child(refusal, packet_write_refusal(packet, &header, refusal));
+        return;
     }
+    record_packet(gateway, &header);
+    /* The query seems to come from the alias, so the reply shows which one it was. */
+    if (name_server != NULL) packet_forward(packet, &header, name_server);
+    send_to_slirp(gateway->slirp, header.is_ip4 ? ETHERTYPE_IP : ETHERTYPE_IPV6, frame, size);
 }
 
 static void read_packets(struct gateway *gateway)
 {
     static uint8_t frame[ETH_HLEN + PRIVATE_MTU];
-    refresh_nodes(gateway);
     for (unsigned i = 0; i < PACKETS_PER_TURN; i++) {
         ssize_t size = read(GATEWAY_TUN_FD, frame + ETH_HLEN, PRIVATE_MTU);
         if (size <= 0) return;
-        if (gateway->nodes != NULL) handle_packet(gateway, frame, (size_t)size);
+        handle_packet(gateway, frame, (size_t)size);
     }
 }
 
@@ -311,8 +397,18 @@ static void sweep_half_closed_connections(struct gateway *gateway)
 
 /* ---------------------------------------------------------------- the process */
 
+/* libslirp would keep the socket of an unanswered DNS query for minutes, so only those of TCP
+ * count. */
+static bool is_idle(const struct gateway *gateway)
+{
+    if (clock_boot_ms() < gateway->needed_until_ms) return false;
+    EACH_HASH_KEY (const void, socket, gateway->sockets)
+        if (examine(GPOINTER_TO_INT(socket)).tcpi_state != 0) return false;
+    return true;
+}
+
 /* Waits for events and handles them. Returns whether there were any. `*has_ended` is set when the
- * runner closes its pipe. */
+ * runner ends its output. */
 static bool run_turn(struct gateway *gateway, bool *has_ended)
 {
     const struct pollfd own[OWN_SOURCES] = {
@@ -320,11 +416,11 @@ static bool run_turn(struct gateway *gateway, bool *has_ended)
         [CONTROL_SOURCE] = {.fd = *has_ended ? -1 : GATEWAY_CONTROL_FD, .events = POLLIN}};
     g_array_set_size(gateway->sources, 0);
     g_array_append_vals(gateway->sources, own, OWN_SOURCES);
-    uint32_t timeout_ms = UINT32_MAX;
+    uint32_t timeout_ms = IDLE_MS;
     slirp_pollfds_fill(gateway->slirp, &timeout_ms, add_source, gateway);
     if (*has_ended) timeout_ms = END_SILENCE_MS;
     struct pollfd *sources = (void *)gateway->sources->data;
-    int count = poll(sources, gateway->sources->len, (int)MIN(timeout_ms, INT_MAX));
+    int count = poll(sources, gateway->sources->len, (int)timeout_ms);
     if (sources[CONTROL_SOURCE].revents != 0) *has_ended = true;
     slirp_pollfds_poll(gateway->slirp, count < 0, events_of_source, gateway);
     if (sources[TUN_SOURCE].revents != 0) read_packets(gateway);
@@ -345,16 +441,14 @@ static void drop_privileges(void)
 int main(int count, char **arguments)
 {
     struct gateway gateway = {.sockets = g_hash_table_new(NULL, NULL),
-                              .ports = g_array_new(FALSE, FALSE, sizeof(uint16_t)),
+                              .needed_until_ms = clock_boot_ms() + IDLE_MS,
                               .sources = g_array_new(FALSE, FALSE, sizeof(struct pollfd))};
     errno = EINVAL;
     if (count < 2 || fcntl(GATEWAY_TUN_FD, F_GETFD) < 0) fail("run without brood-runner");
     gateway.directory = open(arguments[1], O_PATH | O_DIRECTORY);
     if (gateway.directory < 0) fail("open the agent's data directory");
-    for (int i = 2; i < count; i++) {
-        uint16_t port = address_read_port(arguments[i]);
-        g_array_append_val(gateway.ports, port);
-    }
+    gateway.has_api = g_strcmp0(arguments[2], GATEWAY_API_ARGUMENT) == 0;
+    gateway.allow = arguments + (gateway.has_api ? 3 : 2);
     drop_privileges();
     gateway.routes = own_addresses_open();
     if (gateway.routes < 0) fail("ask for routes");
@@ -365,10 +459,18 @@ int main(int count, char **arguments)
 #endif
     gateway.slirp = open_slirp(&gateway);
     if (gateway.slirp == NULL) fail("initialize libslirp");
-    announce_child(gateway.slirp);
+    announce(gateway.slirp, child_address(true));
+    announce(gateway.slirp, child_address(false));
+    for (unsigned number = 0; number < NAME_SERVER_ALIASES; number++)
+        announce(gateway.slirp, name_server_alias(number));
     bool has_ended = false;
-    while (!has_ended)
-        run_turn(&gateway, &has_ended);
+    while (!has_ended) {
+        bool had_events = run_turn(&gateway, &has_ended);
+        if (had_events || !is_idle(&gateway)) continue;
+        /* Packets that arrive from now on wait in the TUN device for the next gateway. */
+        send(GATEWAY_CONTROL_FD, "", 1, MSG_NOSIGNAL);
+        _exit(EXIT_SUCCESS);
+    }
     uint64_t end_ms = clock_boot_ms() + END_MS;
     bool is_active = true;
     while ((is_active || has_unfinished_connection(&gateway)) && clock_boot_ms() < end_ms)

@@ -202,7 +202,8 @@ static bool choose_address(const struct port_relay *relay, const struct connecti
         *(address->any.sa_family == AF_INET ? &address->four.sin_port : &address->six.sin6_port) =
             port;
     }
-    if (attempt == AT_DIALLED || !is_loopback(dialled)) return attempt == AT_DIALLED;
+    bool is_exact = !is_loopback(dialled) || connection->client.direction == RELAY_OUTBOUND;
+    if (attempt == AT_DIALLED || is_exact) return attempt == AT_DIALLED;
     if (attempt == AT_IP4_LOOPBACK) {
         address->four = (struct sockaddr_in){
             .sin_family = AF_INET, .sin_port = port, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -326,6 +327,17 @@ bool port_relay_add(struct port_relay *relay, int listener, enum relay_direction
     /* Accepted sockets inherit it. */
     setsockopt(listener, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
     return watch(relay, EPOLL_CTL_ADD, socket);
+}
+
+void port_relay_remove(struct port_relay *relay, int listener)
+{
+    EACH_POINTER (struct socket, socket, relay->listeners) {
+        if (socket->fd != listener) continue;
+        close_socket(relay, socket, false);
+        g_ptr_array_remove_fast(relay->listeners, socket);
+        g_free(socket);
+        return;
+    }
 }
 
 void port_relay_set_published(struct port_relay *relay, const struct sockaddr *address,

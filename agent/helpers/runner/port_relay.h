@@ -16,9 +16,11 @@ struct port_relay;
 struct port_relay *port_relay_new(int node_network);
 
 /* Takes ownership of a non-blocking listening socket. Each of its connections is continued in the
- * other network, at the address and port that its client has dialled. For a loopback address, the
- * other loopback addresses are tried too. Returns false with errno. */
+ * other network, at the address and port that its client has dialled. For an inbound connection to
+ * loopback, the other loopback addresses are tried too. Returns false with errno. */
 bool port_relay_add(struct port_relay *relay, int listener, enum relay_direction direction);
+/* Closes a listener of port_relay_add. Its connections continue. */
+void port_relay_remove(struct port_relay *relay, int listener);
 /* Sets the address at which inbound connections from the network are continued instead. */
 void port_relay_set_published(struct port_relay *relay, const struct sockaddr *address,
                               socklen_t size);

@@ -1,6 +1,7 @@
 #include "agent/helpers/runner/private_network.h"
 #include "agent/helpers/runner/port_relay.h"
 #include "agent/isolation/decide/gateway_program.h"
+#include "agent/isolation/decide/outbound_rules.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
@@ -24,15 +25,18 @@
 #include <signal.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
+#include <sys/mman.h>
 #include <sys/syscall.h>
+#include <sys/timerfd.h>
 #include <unistd.h>
 
 #define INTERFACE "eth0"
 #define FINISH_MS 2000
-#define SERVERS_FILE_BYTES 65536
+#define OUTBOUND_FILE_BYTES 65536
+#define SERVERS_REFRESH_S 1
 #define DOCUMENTATION_IP6 "2001:db8::1"
 
-enum { RELAY_SOURCE, GATEWAY_SOURCE };
+enum { RELAY_SOURCE, GATEWAY_SOURCE, REFRESH_SOURCE };
 
 /* The kernel's struct in6_ifreq, whose header conflicts with those of libc. */
 struct ip6_address_request {
@@ -45,10 +49,12 @@ struct private_network {
     const struct exec_context *context;
     struct port_relay *relay;
     struct addrinfo *published; /* the node's address, if the child publishes a port */
-    GArray *allowed_ports;      /* uint16_t */
+    GArray *allowed_ports;      /* struct allowed_port */
+    int directory, refresh;     /* the agent's, and a timer; -1 unless they are needed for `api` */
     char *gateway_path;
     int tun;              /* -1 with `network: none` */
-    int gateway, control; /* its pidfd and its pipe; -1 while it does not run */
+    int gateway, control; /* its pidfd and its socket; -1 while it does not run */
+    int refusals;         /* see GATEWAY_REFUSALS_FD; -1 before the first gateway */
 };
 
 /* ---------------------------------------------------------------- ports */
@@ -136,29 +142,6 @@ static bool open_ports(struct private_network *network, struct start_failure *fa
     return true;
 }
 
-static void allow_port(const struct private_network *network, uint16_t port)
-{
-    EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports)
-        if (own_port(network->context, entry->key) == port) return;
-    EACH_ELEMENT (const uint16_t, allowed, network->allowed_ports)
-        if (*allowed == port) return;
-    if (port != 0) g_array_append_val(network->allowed_ports, port);
-}
-
-/* A child with `api` may reach the servers. */
-static void list_allowed_ports(const struct private_network *network)
-{
-    const Brood__Isolation *isolation = network->context->spec->isolation;
-    for (size_t i = 0; i < isolation->n_allow_ports; i++)
-        allow_port(network, (uint16_t)isolation->allow_ports[i]);
-    const char *path = g_hash_table_lookup(network->context->variables, "BROOD_ADDR_FILE");
-    g_autofree char *text = path != NULL ? exec_context_read_file(path, SERVERS_FILE_BYTES) : NULL;
-    g_auto(GStrv) urls = g_strsplit(text != NULL ? text : "", "\n", -1);
-    for (char **url = urls; *url != NULL; url++)
-        if (strchr(*url, ':') != NULL)
-            allow_port(network, address_read_port(strrchr(*url, ':') + 1));
-}
-
 /* A new namespace reserves the low ports, even if the node does not. */
 static bool unreserve_own_ports(const struct private_network *network)
 {
@@ -169,13 +152,100 @@ static bool unreserve_own_ports(const struct private_network *network)
     return true;
 }
 
+/* ---------------------------------------------------------------- allowed ports of the node */
+
+/* The child's loopback interface has the loopback addresses, and the node's address if the child
+ * publishes a port. Packets for these never reach the gateway, so their connections are relayed. */
+struct allowed_port {
+    struct in6_addr address;
+    uint16_t port;
+    int listener; /* the relay owns it */
+};
+
+static struct outbound_rules *read_rules(const struct private_network *network)
+{
+    const Brood__ChildSpec *spec = network->context->spec;
+    g_autofree char *text = spec->api != NULL ? g_malloc0(OUTBOUND_FILE_BYTES) : g_strdup("");
+    if (spec->api != NULL &&
+        !kernel_file_read(network->directory, OUTBOUND_FILE, text, OUTBOUND_FILE_BYTES))
+        text[0] = '\0';
+    return outbound_rules_new(spec->isolation->allow, spec->isolation->n_allow, spec->api != NULL,
+                              text);
+}
+
+/* Returns false if the rule opens no port of such an address. */
+static bool port_of_rule(const struct private_network *network, const struct address_range *rule,
+                         struct allowed_port *port)
+{
+    *port = (struct allowed_port){.address = rule->first, .port = rule->port, .listener = -1};
+    if (rule->port == 0) return false;
+    EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports)
+        if (own_port(network->context, entry->key) == rule->port) return false;
+    if (address_range_scope(rule) == ADDRESS_LOOPBACK) return true;
+    char host[NI_MAXHOST];
+    if (network->published == NULL ||
+        getnameinfo(network->published->ai_addr, network->published->ai_addrlen, host, sizeof host,
+                    NULL, 0, NI_NUMERICHOST) != 0)
+        return false;
+    port->address = address_parse_mapped(host);
+    return !address_host_is_loopback(host) && address_range_contains(rule, &port->address);
+}
+
+static bool has_port(const GArray *ports, const struct allowed_port *wanted)
+{
+    EACH_ELEMENT (const struct allowed_port, each, ports)
+        if (each->port == wanted->port && IN6_ARE_ADDR_EQUAL(&each->address, &wanted->address))
+            return true;
+    return false;
+}
+
+/* Also closes those that are no longer allowed. Returns false with errno. */
 static bool open_allowed_ports(const struct private_network *network)
 {
-    EACH_ELEMENT (const uint16_t, port, network->allowed_ports) {
-        if (!relay_port(network, "0.0.0.0", *port, RELAY_OUTBOUND)) return false;
-        relay_port(network, "::1", *port, RELAY_OUTBOUND); /* the kernel may lack IPv6 */
+    g_autoptr(outbound_rules) rules = read_rules(network);
+    g_autoptr(GArray) wanted = g_array_new(FALSE, FALSE, sizeof(struct allowed_port));
+    EACH_ELEMENT (const struct address_range, rule, rules->allowed) {
+        struct allowed_port port;
+        if (port_of_rule(network, rule, &port)) g_array_append_val(wanted, port);
     }
-    return true;
+    for (guint i = network->allowed_ports->len; i-- > 0;) {
+        const struct allowed_port *port =
+            &g_array_index(network->allowed_ports, struct allowed_port, i);
+        if (has_port(wanted, port)) continue;
+        port_relay_remove(network->relay, port->listener);
+        g_array_remove_index_fast(network->allowed_ports, i);
+    }
+    bool is_complete = true;
+    EACH_ELEMENT (struct allowed_port, port, wanted) {
+        if (has_port(network->allowed_ports, port)) continue;
+        g_autofree char *host = address_range_format_one(&port->address, 0);
+        port->listener = listen_at(host, port->port);
+        if (port->listener >= 0 && port_relay_add(network->relay, port->listener, RELAY_OUTBOUND))
+            g_array_append_val(network->allowed_ports, *port);
+        else if (IN6_IS_ADDR_V4MAPPED(&port->address)) /* the kernel may lack IPv6 */
+            is_complete = false;
+    }
+    return is_complete;
+}
+
+/* Call it while the node's files are visible. */
+static bool follow_servers(struct private_network *network, struct start_failure *failure)
+{
+    if (network->context->spec->api == NULL) return true;
+    g_autofree char *directory = exec_context_agent_directory(network->context);
+    network->directory = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (network->directory < 0)
+        return exec_context_fail(failure, "isolation: cannot open '%s'", directory);
+    g_autoptr(outbound_rules) rules = read_rules(network);
+    bool may_relay = network->published != NULL || rules->allowed->len == 0;
+    EACH_ELEMENT (const struct address_range, rule, rules->allowed)
+        if (address_range_scope(rule) == ADDRESS_LOOPBACK) may_relay = true;
+    if (!may_relay) return true;
+    const struct itimerspec period = {{SERVERS_REFRESH_S, 0}, {SERVERS_REFRESH_S, 0}};
+    network->refresh = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
+    if (network->refresh >= 0 && timerfd_settime(network->refresh, 0, &period, NULL) == 0)
+        return true;
+    return exec_context_fail(failure, "isolation: cannot create a timer");
 }
 
 /* ---------------------------------------------------------------- interfaces */
@@ -330,18 +400,22 @@ struct private_network *private_network_open(const struct exec_context *context,
     struct private_network network = {
         .context = context,
         .relay = port_relay_new(context->warden),
-        .allowed_ports = g_array_new(FALSE, FALSE, sizeof(uint16_t)),
+        .allowed_ports = g_array_new(FALSE, FALSE, sizeof(struct allowed_port)),
+        .directory = -1,
+        .refresh = -1,
         .gateway_path = g_canonicalize_filename("../" GATEWAY_PROGRAM, runner),
         .tun = -1,
         .gateway = -1,
         .control = -1,
+        .refusals = -1,
     };
     if (network.relay == NULL) {
         exec_context_fail(failure, "isolation: cannot create an epoll instance");
         return NULL;
     }
-    list_allowed_ports(&network);
-    if (!open_ports(&network, failure) || !enter_network(&network, failure)) return NULL;
+    if (!open_ports(&network, failure)) return NULL;
+    if (!follow_servers(&network, failure)) return NULL;
+    if (!enter_network(&network, failure)) return NULL;
     return g_memdup2(&network, sizeof network);
 }
 
@@ -352,15 +426,19 @@ struct private_network *private_network_open(const struct exec_context *context,
     GPtrArray *arguments = g_ptr_array_new();
     g_ptr_array_add(arguments, network->gateway_path);
     g_ptr_array_add(arguments, exec_context_agent_directory(network->context));
-    EACH_ELEMENT (const uint16_t, port, network->allowed_ports)
-        g_ptr_array_add(arguments, g_strdup_printf("%u", *port));
+    if (network->context->spec->api != NULL)
+        g_ptr_array_add(arguments, g_strdup(GATEWAY_API_ARGUMENT));
+    EACH_REPEATED (char, rule, network->context->spec->isolation, allow)
+        g_ptr_array_add(arguments, rule);
     g_ptr_array_add(arguments, NULL);
     struct start_failure failure;
     bool is_ready = isolation_leave(network->context, &failure);
-    /* Either may have the number that the other is to get. */
-    int tun = fcntl(network->tun, F_DUPFD_CLOEXEC, GATEWAY_CONTROL_FD + 1);
-    control = fcntl(control, F_DUPFD_CLOEXEC, GATEWAY_CONTROL_FD + 1);
-    if (is_ready && dup2(tun, GATEWAY_TUN_FD) >= 0 && dup2(control, GATEWAY_CONTROL_FD) >= 0)
+    /* Each may have the number that another is to get. */
+    int tun = fcntl(network->tun, F_DUPFD_CLOEXEC, GATEWAY_REFUSALS_FD + 1);
+    int refusals = fcntl(network->refusals, F_DUPFD_CLOEXEC, GATEWAY_REFUSALS_FD + 1);
+    control = fcntl(control, F_DUPFD_CLOEXEC, GATEWAY_REFUSALS_FD + 1);
+    if (is_ready && dup2(tun, GATEWAY_TUN_FD) >= 0 && dup2(control, GATEWAY_CONTROL_FD) >= 0 &&
+        dup2(refusals, GATEWAY_REFUSALS_FD) >= 0)
         execve(network->gateway_path, (char **)arguments->pdata, (char *[]){NULL});
     exec_context_log("cannot start %s: %s", network->gateway_path, g_strerror(errno));
     _exit(EXIT_FAILURE);
@@ -377,7 +455,8 @@ static void discard_packets(const struct private_network *network)
 static void start_gateway(struct private_network *network)
 {
     int control[2];
-    if (pipe2(control, O_CLOEXEC) != 0) {
+    if (network->refusals < 0) network->refusals = memfd_create("refusals", MFD_CLOEXEC);
+    if (network->refusals < 0 || socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, control) != 0) {
         discard_packets(network);
         return;
     }
@@ -397,10 +476,12 @@ static void start_gateway(struct private_network *network)
 
 static void forget_gateway(struct private_network *network)
 {
+    char byte;
+    bool was_idle = recv(network->control, &byte, sizeof byte, MSG_DONTWAIT) == sizeof byte;
     close(network->gateway);
-    if (network->control >= 0) close(network->control);
+    close(network->control);
     network->gateway = network->control = -1;
-    discard_packets(network);
+    if (!was_idle) discard_packets(network);
 }
 
 /* ---------------------------------------------------------------- events */
@@ -411,12 +492,16 @@ void private_network_sources(const struct private_network *network,
     sources[RELAY_SOURCE] = (struct pollfd){port_relay_descriptor(network->relay), POLLIN, 0};
     sources[GATEWAY_SOURCE] =
         (struct pollfd){network->gateway >= 0 ? network->gateway : network->tun, POLLIN, 0};
+    sources[REFRESH_SOURCE] = (struct pollfd){network->refresh, POLLIN, 0};
 }
 
 void private_network_run(struct private_network *network,
                          const struct pollfd sources[static PRIVATE_NETWORK_SOURCES])
 {
     if (sources[RELAY_SOURCE].revents != 0) port_relay_run(network->relay);
+    uint64_t ticks;
+    if (sources[REFRESH_SOURCE].revents != 0 && read(network->refresh, &ticks, sizeof ticks) > 0)
+        open_allowed_ports(network); /* after a failure, the next tick tries again */
     if (sources[GATEWAY_SOURCE].revents == 0) return;
     if (network->gateway >= 0) forget_gateway(network);
     else start_gateway(network);
@@ -435,20 +520,35 @@ static bool await_event(int descriptor, uint64_t end_ms)
     return poll(&source, 1, now_ms < end_ms ? (int)(end_ms - now_ms) : 0) > 0;
 }
 
+/* Lets a gateway deliver what is left, such as a datagram from just before the child's exit. */
+static void release_gateway(struct private_network *network)
+{
+    if (network->gateway < 0 && await_event(network->tun, 0)) start_gateway(network);
+    if (network->gateway >= 0) shutdown(network->control, SHUT_WR);
+}
+
+static void await_gateway(struct private_network *network, uint64_t end_ms)
+{
+    if (network->gateway < 0) return;
+    if (!await_event(network->gateway, end_ms)) {
+        syscall(SYS_pidfd_send_signal, network->gateway, SIGKILL, NULL, 0);
+        await_event(network->gateway, end_ms + FINISH_MS);
+    }
+    forget_gateway(network);
+}
+
 void private_network_finish(struct private_network *network)
 {
     uint64_t end_ms = clock_boot_ms() + FINISH_MS;
-    /* The child may have sent a datagram just before its exit. */
-    if (network->gateway < 0 && await_event(network->tun, 0)) start_gateway(network);
-    if (network->control >= 0) close(network->control);
-    network->control = -1;
+    release_gateway(network);
     private_network_close_ports(network);
     port_relay_run(network->relay);
     while (port_relay_is_busy(network->relay) && clock_boot_ms() < end_ms &&
            await_event(port_relay_descriptor(network->relay), end_ms))
         port_relay_run(network->relay);
     port_relay_abort(network->relay);
-    if (network->gateway < 0 || await_event(network->gateway, end_ms)) return;
-    syscall(SYS_pidfd_send_signal, network->gateway, SIGKILL, NULL, 0);
-    await_event(network->gateway, end_ms + FINISH_MS);
+    await_gateway(network, end_ms);
+    /* Packets are left only if they arrived while an idle gateway was exiting. */
+    release_gateway(network);
+    await_gateway(network, end_ms);
 }

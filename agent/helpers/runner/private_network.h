@@ -7,7 +7,7 @@
 #include "agent/helpers/runner/exec_context.h"
 #include <poll.h>
 
-#define PRIVATE_NETWORK_SOURCES 2
+#define PRIVATE_NETWORK_SOURCES 3
 
 struct private_network;
 /* Listens on the child's ports, and moves the calling process into a new network. Call it before

@@ -1,23 +1,53 @@
 /* isolation_check.c — the rules of isolation.h for valid specs. They have their own file, because
  * brood-runner needs only the rest. */
+#include "lib/base/address_range.h"
 #include "lib/base/each.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
 
-static bool check_allowed_ports(const Brood__ChildSpec *spec, const struct json_path *at,
-                                struct fault *fault)
+static bool check_loopback_rule(const Brood__ChildSpec *spec, const struct address_range *rule,
+                                const struct json_path *at, struct fault *fault)
+{
+    if (rule->bits != ADDRESS_BITS || rule->port == 0)
+        return json_path_refuse(at, fault,
+                                "a rule for loopback needs one address and a port, such as "
+                                "127.0.0.1:5432");
+    EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
+        if (port->value == rule->port)
+            return json_path_refuse(at, fault, "port %u is the child's own port '%s'", port->value,
+                                    port->key);
+    return true;
+}
+
+static bool check_rule(const Brood__ChildSpec *spec, const char *text, const struct json_path *at,
+                       struct fault *fault)
+{
+    struct address_range rule;
+    const char *problem = address_range_parse(text, &rule);
+    if (problem != NULL) return json_path_refuse(at, fault, "invalid rule: %s", problem);
+    enum address_scope scope = address_range_scope(&rule);
+    if (scope == ADDRESS_LOOPBACK) return check_loopback_rule(spec, &rule, at, fault);
+    if (scope == ADDRESS_SPECIAL)
+        return json_path_refuse(at, fault,
+                                "no rule opens link-local, multicast or metadata addresses; they "
+                                "need 'network: host'");
+    if (spec->isolation->network == NETWORK(NONE))
+        return json_path_refuse(at, fault, "with 'network: none', a rule must be for loopback");
+    return true;
+}
+
+static bool check_rules(const Brood__ChildSpec *spec, const struct json_path *at,
+                        struct fault *fault)
 {
     const Brood__Isolation *isolation = spec->isolation;
-    if (isolation->n_allow_ports > 0 && isolation->network == NETWORK(HOST))
-        return json_path_refuse_key(at, "allow_ports", fault,
-                                    "'allow_ports' has no effect with 'network: host'");
-    for (size_t i = 0; i < isolation->n_allow_ports; i++)
-        EACH_REPEATED (const Brood__PortEntry, port, spec, ports)
-            if (port->value == isolation->allow_ports[i])
-                return json_path_refuse_key(at, "allow_ports", fault,
-                                            "port %u is the child's own port '%s'", port->value,
-                                            port->key);
+    struct json_path list = json_path_key(at, "allow");
+    if (isolation->n_allow > 0 && isolation->network == NETWORK(HOST))
+        return json_path_refuse(&list, fault, "'allow' has no effect with 'network: host'");
+    for (size_t i = 0; i < isolation->n_allow; i++) {
+        struct json_path item = json_path_index(&list, i);
+        if (!check_rule(spec, isolation->allow[i], &item, fault)) return false;
+    }
     return true;
 }
 
@@ -32,8 +62,8 @@ bool isolation_check(const Brood__ChildSpec *spec, const struct json_path *at, s
     if (isolation == NULL) return true;
     struct json_path path = json_path_key(at, "isolation");
     if (!isolation->enabled) {
-        if (isolation->network == NETWORK(OUTBOUND) && isolation->n_allow_ports == 0) return true;
-        return json_path_refuse(&path, fault, "'network' and 'allow_ports' require isolation");
+        if (isolation->network == NETWORK(OUTBOUND) && isolation->n_allow == 0) return true;
+        return json_path_refuse(&path, fault, "'network' and 'allow' require isolation");
     }
     if (spec->user != NULL)
         return json_path_refuse_key(at, "user", fault,
@@ -42,7 +72,7 @@ bool isolation_check(const Brood__ChildSpec *spec, const struct json_path *at, s
     if (isolation->network == NETWORK(NONE) && spec->api != NULL)
         return json_path_refuse_key(&path, "network", fault,
                                     "a child with 'api' needs a network to reach the servers");
-    return check_allowed_ports(spec, &path, fault);
+    return check_rules(spec, &path, fault);
 }
 
 /* Each key has its own user, and only one of them could own a common directory. */

@@ -110,7 +110,7 @@ def test_a_child_cannot_make_brood_visit_the_proxy_for_it(cluster):
     script = tenants.python(
         f"s = socket.create_connection(('127.0.0.1', {PORT}))", f"s.send({request})", "s.recv(1)"
     )
-    submit("isolated", command=shlex.split(script), isolation={"allow_ports": [PORT]})
+    submit("isolated", command=shlex.split(script), isolation={"allow": [f"127.0.0.1:{PORT}"]})
     for key in ("check", "download", "relay"):
         await_refusal(key)
     assert keys(cluster) == set()

@@ -19,8 +19,9 @@ from tests.system.partitions.joined import JoinedMachines
 from tests.system.partitions.machines import NET, OBSERVER
 
 OUTSIDE, OUTSIDE_IP6, PROXY_PORT = f"{NET}.{OBSERVER}", "fd00:77::fe", 4780
+INTERNET, INTERNET_IP6 = "192.0.2.1", "2001:db8::1"
 RUN = "/run/netns/.node"  # in a private part of /run
-# Answers every query for an IPv4 address with OUTSIDE, at the address of systemd-resolved.
+# Answers every query for an IPv4 address with INTERNET, at the address of systemd-resolved.
 RESOLVER = f"""
 import socket
 server = socket.socket(type=socket.SOCK_DGRAM)
@@ -28,7 +29,7 @@ server.bind(("127.0.0.53", 53))
 while True:
     query, client = server.recvfrom(512)
     question = query[12 : query.index(0, 12) + 5]
-    record = bytes.fromhex("c00c000100010000003c0004") + socket.inet_aton("{OUTSIDE}")
+    record = bytes.fromhex("c00c000100010000003c0004") + socket.inet_aton("{INTERNET}")
     count = question[-3] == 1
     header = query[:2] + bytes([0x81, 0x80, 0, 1, 0, count, 0, 0, 0, 0])
     server.sendto(header + question + record * count, client)
@@ -57,6 +58,8 @@ class TenantMachines(JoinedMachines):
         pathlib.Path(RUN, "resolv.conf").write_text("nameserver 127.0.0.53\n")
         call("mount", "--bind", str(etc), "/etc")
         call("mount", "-t", "tmpfs", "-o", "mode=755", "none", "/var/lib")
+        call("ip", "address", "add", INTERNET, "dev", "br0")
+        call("ip", "-n", "n1", "route", "add", INTERNET, "via", OUTSIDE)
         super().start_programs()
 
 
@@ -133,6 +136,7 @@ def web_server(directory, host, port=80):
 @pytest.mark.parametrize("fields", [{}, {"isolation": False}], ids=["default", "off"])
 def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
     call("ip", "address", "add", f"{tenants.METADATA_ADDRESS}/32", "dev", "br0")
+    call("ip", "address", "add", f"{tenants.PRIVATE_ADDRESS}/32", "dev", "br0")
     call("ip", "-n", "n1", "route", "add", "default", "via", OUTSIDE)
     os.mkdir("/var/lib/open")
     os.chmod("/var/lib/open", 0o1777)
@@ -149,7 +153,7 @@ def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
         tried["connect to the proxy of another node"] = tenants.connect(
             cluster.host("n2"), PROXY_PORT
         )
-        with web_server(cluster.directory, tenants.METADATA_ADDRESS):
+        with web_server(cluster.directory, "0.0.0.0"):
             done = {
                 what: attempt(cluster, "files/mallory", script) for what, script in tried.items()
             }
@@ -164,6 +168,7 @@ def test_outbound_connections_resolve_names_and_can_be_turned_off(cluster):
     data = os.urandom(8 << 20)
     pathlib.Path(cluster.directory, "download").write_bytes(data)
     call("ip", "address", "add", f"{OUTSIDE_IP6}/64", "dev", "br0", "nodad")
+    call("ip", "address", "add", INTERNET_IP6, "dev", "br0", "nodad")
     (device,) = {each["ifname"] for each in json.loads(call("ip", "-j", "-n", "n1", "link"))} - {
         "lo"
     }
@@ -180,8 +185,8 @@ def test_outbound_connections_resolve_names_and_can_be_turned_off(cluster):
         return call("cat", *names).split().count("brood-gateway")
 
     assert gateways() == 0
-    with web_server(cluster.directory, OUTSIDE), web_server(cluster.directory, OUTSIDE_IP6):
-        for host in ("example.test", f"[{OUTSIDE_IP6}]"):
+    with web_server(cluster.directory, INTERNET), web_server(cluster.directory, INTERNET_IP6):
+        for host in ("example.test", f"[{INTERNET_IP6}]"):
             digest = shell(cluster, "files/alice", f"curl -fsS http://{host}/download | sha256sum")
             assert digest.split()[0] == hashlib.sha256(data).hexdigest()
         assert gateways() == 1
@@ -191,7 +196,9 @@ def test_outbound_connections_resolve_names_and_can_be_turned_off(cluster):
 
         deploy(cluster, tenants.FILE_SERVER, isolation={"network": "none"})
         assert serves(cluster, "alice")
-        assert "unreachable" in attempt(cluster, "files/alice", tenants.connect(OUTSIDE, 80)).stderr
+        assert (
+            "unreachable" in attempt(cluster, "files/alice", tenants.connect(INTERNET, 80)).stderr
+        )
         deploy(cluster, tenants.FILE_SERVER, isolation={"network": "host"})
         assert serves(cluster, "alice")
         shell(cluster, "files/alice", "curl -fsS http://example.test/ >/dev/null")
@@ -211,9 +218,8 @@ def test_services_of_the_cluster_are_reachable_only_at_allowed_ports(cluster):
         assert attempt(cluster, "files/alice", tenants.connect(*target)).returncode != 0
     assert attempt(cluster, "files/alice", "command -v brood").returncode != 0
 
-    deploy(
-        cluster, tenants.FILE_SERVER, isolation={"allow_ports": [5001, 5002]}, api={"read": "all"}
-    )
+    rules = [f"{NET}.0/24:5001", "127.0.0.1:5002"]
+    deploy(cluster, tenants.FILE_SERVER, isolation={"allow": rules}, api={"read": "all"})
     assert serves(cluster, "alice")
     assert "far" in shell(cluster, "files/alice", "brood ls")
     for target in targets:
@@ -246,8 +252,8 @@ def test_services_of_the_cluster_are_reachable_only_at_allowed_ports(cluster):
 
 def test_an_address_is_refused_as_soon_as_it_leads_to_the_node(cluster):
     go_public(cluster)
-    with socket.create_server((OUTSIDE, 5003)):
-        shell(cluster, "files/alice", tenants.connect(OUTSIDE, 5003))
+    with socket.create_server((INTERNET, 5003)):
+        shell(cluster, "files/alice", tenants.connect(INTERNET, 5003))
     call("ip", "-n", "n1", "address", "add", "198.51.100.2/32", "dev", "lo")
     call("ip", "-n", "n1", "route", "add", "local", "203.0.113.0/24", "dev", "lo")
     for address in ("198.51.100.2", "203.0.113.5"):
@@ -261,13 +267,13 @@ def test_connections_that_a_peer_never_closes_do_not_use_up_the_gateway(cluster)
     # The kernel completes these connections, and nobody accepts them.
     with contextlib.ExitStack() as stack:
         for port in range(5000, 5010):
-            stack.enter_context(socket.create_server((OUTSIDE, port), backlog=1000))
+            stack.enter_context(socket.create_server((INTERNET, port), backlog=1000))
         script = tenants.python(
-            f"[socket.create_connection(('{OUTSIDE}', 5000 + n % 9)).close() for n in range(4200)]"
+            f"[socket.create_connection(('{INTERNET}', 5000 + n % 9)).close() for n in range(4200)]"
         )
         attempt(cluster, "files/alice", script)
         script = tenants.python(
-            f"held = [socket.create_connection(('{OUTSIDE}', 5009)) for n in range(20)]"
+            f"held = [socket.create_connection(('{INTERNET}', 5009)) for n in range(20)]"
         )
         wait_until("it connects", lambda: attempt(cluster, "files/alice", script).returncode == 0)
 
@@ -283,9 +289,9 @@ def test_a_key_works_in_its_data_directory_but_a_privileged_hook_does_not(cluste
 
 def test_data_that_is_sent_just_before_an_exit_arrives(cluster):
     size = 3 << 20
-    with socket.create_server((OUTSIDE, 5003)) as server:
+    with socket.create_server((INTERNET, 5003)) as server:
         send = tenants.python(
-            f"socket.create_connection(('{OUTSIDE}', 5003)).sendall(bytes({size}))"
+            f"socket.create_connection(('{INTERNET}', 5003)).sendall(bytes({size}))"
         )
         run(
             cluster,

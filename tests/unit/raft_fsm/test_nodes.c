@@ -560,44 +560,12 @@ START_TEST(an_assignment_advances_the_wanted_index_of_its_node)
 }
 END_TEST
 
-static uint32_t digest_after_registering(const char *node, const char *address)
-{
-    Brood__Command *command = register_node(node, node, "boot");
-    MESSAGE_APPEND(command->register_node->registration, ip_addresses, g_strdup(address));
-    ck_assert_int_eq(apply_code(state, command), FAULT_NONE);
-    return state_addresses_digest(state);
-}
-
-START_TEST(the_digest_of_addresses_follows_the_registered_nodes)
-{
-    uint32_t none = state_addresses_digest(state);
-    ck_assert_uint_ne(none, 0);
-    uint32_t one = digest_after_registering("n1", "10.0.0.1");
-    ck_assert_uint_ne(one, none);
-    ck_assert_uint_eq(digest_after_registering("n1", "10.0.0.1"), one);
-    uint32_t two = digest_after_registering("n2", "10.0.0.2");
-    ck_assert_uint_ne(two, one);
-    uint32_t moved = digest_after_registering("n2", "10.0.0.3");
-    ck_assert(moved != one && moved != two);
-
-    g_autoptr(GByteArray) bytes = bytes_of(state);
-    state_free(state);
-    state = snapshot_restore(bytes->data, bytes->len, NULL);
-    ck_assert_uint_eq(state_addresses_digest(state), moved);
-    ck_assert_int_eq(apply_code(state, node_change("n2", KIND(LOST))), FAULT_NONE);
-    ck_assert_uint_eq(state_addresses_digest(state), moved);
-    ck_assert_int_eq(apply_code(state, node_change("n2", KIND(REMOVE_NODE))), FAULT_NONE);
-    ck_assert_uint_eq(state_addresses_digest(state), one);
-}
-END_TEST
-
 Suite *suite_nodes(void)
 {
     Suite *suite = suite_create("nodes");
     TCase *tests = tcase_create("nodes");
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, a_pending_stop_is_shown_when_a_silent_node_returns);
-    tcase_add_test(tests, the_digest_of_addresses_follows_the_registered_nodes);
     tcase_add_test(tests, patched_labels_persist_until_the_agent_changes_its_own);
     tcase_add_test(tests, children_are_unknown_while_their_node_is_silent);
     tcase_add_test(tests, a_lost_node_releases_all_but_its_held_children);

@@ -362,9 +362,11 @@ static void add_live(Brood__Command *command, const struct state *state, const c
 static Brood__Command *random_server_settings(GRand *random, const struct state *state)
 {
     static const char *const changes[] = {
-        "{'settings':{'snapshot_dir':'/a'}}", "{'settings':{'snapshot_dir':''}}",
+        "{'settings':{'snapshot_dir':'/a'}}",
+        "{'settings':{'snapshot_dir':''}}",
         "{'settings':{'snapshot_dir':'/b','snapshot_keep':0}}",
         "{'settings':{'api_names':['a.example'],'sets_api_names':true}}",
+        "{'settings':{'node_networks':['203.0.113.0/24'],'sets_node_networks':true}}",
         "{'initial_settings':{'snapshot_dir':'/c','snapshot_keep':2}}"};
     if (g_rand_int_range(random, 0, 3) == 0)
         return select_store(state, g_rand_boolean(random) ? "http://s3.example/files" : NULL);

@@ -18,6 +18,7 @@ TARGETS = {
             "maintenance_ms": 600000,
             "snapshot_dir": "/nonexistent",
             "api_names": ["api.example"],
+            "node_networks": ["203.0.113.0/24"],
         },
     ),
     "/v1/services/{name}": ("/v1/services/web", {"secrets": {"KEY": "value"}}),

@@ -190,6 +190,12 @@ def test_replicas_and_a_similar_job_share_a_user_on_all_nodes(cluster):
         ("plain", {"isolation": None, "limits": {"disk_bytes": 1 << 30}}, "/limits/disk_bytes"),
         ("plain", {"isolation": {"enabled": False, "network": "none"}}, "/isolation"),
         ("plain", {"isolation": {"network": "none"}, "api": {"read": "all"}}, "/isolation/network"),
+        ("plain", {"isolation": {"network": "host", "allow": ["10.0.0.1"]}}, "/isolation/allow"),
+        ("plain", {"isolation": {"network": "none", "allow": ["10.0.0.1"]}}, "/isolation/allow/0"),
+        ("plain", {"isolation": {"allow": ["10.0.0.1"] * 33}}, "/isolation/allow"),
+        ("plain", {"isolation": {"allow": ["10.0.0.1", "db:5432"]}}, "/isolation/allow/1"),
+        ("plain", {"isolation": {"allow": ["127.0.0.1"]}}, "/isolation/allow/0"),
+        ("plain", {"isolation": {"allow": ["169.254.169.254:80"]}}, "/isolation/allow/0"),
     ):
         assert deploy(cluster, name, status=400, **fields)["field"] == field
     refusal = deploy(cluster, "room", status=400, directories=[{"path": "common"}])
@@ -372,3 +378,20 @@ def test_users_and_files_last_through_a_random_sequence(cluster, options, var_li
         print(operation.__name__)
         operation(tenants)
         tenants.check()
+
+
+@pytest.mark.cluster(servers=3, agents=1)
+def test_a_child_with_api_follows_the_servers_on_loopback(cluster):
+    def relayed():
+        lines = pathlib.Path(f"/proc/{pid}/net/tcp").read_text("ascii").splitlines()
+        rows = [line.split() for line in lines]
+        return {f"127.0.0.1:{int(row[1][-4:], 16)}" for row in rows if row[3] == "0A"}
+
+    spec = {"name": "app", "command": ["sleep", "600"], "isolation": True, "api": {"read": "all"}}
+    cluster.put(spec)
+    pid = cluster.child("app")["pid"]
+    servers = [server["http"] for server in cluster.api("GET", "/v1/cluster")["servers"]]
+    wait_until("it can reach all servers", lambda: relayed() == set(servers))
+    brood(cluster, "exec", "--no-stdin", "app", "--", "curl", "-fsS", f"{servers[2]}/livez")
+    brood(cluster, "machine", "rm", "server-3")
+    wait_until("it cannot reach the former one", lambda: relayed() == set(servers[:2]))

@@ -35,9 +35,9 @@ def finish_an_upgrade(model, dice):
 
 @operation(Kind.SETTINGS | Kind.OUTAGE, "cluster set")
 def change_the_lease(model, dice):
-    yield Step(brood("cluster set --lease=20s"))
+    yield Step(brood("cluster set --lease=20s --node-networks=203.0.113.0/24"))
     yield from meanwhile(model, dice, ~(Kind.FAULT | Kind.MEMBERS | Kind.OUTAGE), 0.5)
-    yield Step(brood("cluster set --lease=15s"))
+    yield Step(brood("cluster set --lease=15s --node-networks="))
 
 
 @operation(Kind.ALONE, "proxy enable")

@@ -1,6 +1,7 @@
 /* The pure parts of isolation: which packets pass, resolv.conf, and the meter of output. */
 #include "agent/isolation/decide/gateway_program.h"
-#include "agent/isolation/decide/packet_filter.h"
+#include "agent/isolation/decide/outbound_rules.h"
+#include "agent/isolation/decide/packets.h"
 #include "agent/isolation/decide/resolv_conf.h"
 #include "agent/logs/decide/output_meter.h"
 #include "lib/base/address.h"
@@ -29,54 +30,102 @@ static size_t write_packet(uint8_t packet[static IP6_PACKET_SIZE], const char *a
     return size;
 }
 
-static enum packet_verdict judge(const uint8_t *packet, size_t size)
-{
-    const struct in6_addr nodes[] = {address_parse_mapped("10.0.0.1"),
-                                     address_parse_mapped("2001:db8::1")};
-    const struct packet_rules rules = {nodes, G_N_ELEMENTS(nodes), &(uint16_t){5432}, 1, false};
-    return packet_judge(&rules, packet, size);
-}
+#define OPEN OUTBOUND_OPEN
+#define PRIVATE OUTBOUND_PRIVATE
+#define NODE OUTBOUND_NODE
+#define SPECIAL OUTBOUND_SPECIAL
 
 static const struct {
-    const char *address;
+    const char *rule, *address;
     uint16_t port;
-    bool passes;
+    enum outbound_verdict verdict;
+    bool is_own, has_api;
 } destinations[] = {
-    {"203.0.113.5", 443, true},
-    {"10.0.0.2", 80, true},
-    {"2001:db8::2", 443, true},
-    {"10.0.0.1", 5432, true},
-    {"2001:db8::1", 5432, true},
-    {PRIVATE_IP4_RESOLVER, 53, true},
-    {PRIVATE_IP6_RESOLVER, 53, true},
-    {"223.255.255.255", 80, true},
-    {"10.0.0.1", 4780, false},
-    {"2001:db8::1", 4780, false},
-    {"127.1.2.3", 5432, false},
-    {"0.0.0.0", 80, false},
-    {"169.254.169.254", 80, false},
-    {"168.63.129.16", 80, false},
-    {"100.100.100.200", 80, false},
-    {"255.255.255.255", 67, false},
-    {"224.0.0.251", 5353, false},
-    {PRIVATE_IP4_GATEWAY, 53, false},
-    {PRIVATE_IP4_RESOLVER, 80, false},
-    {PRIVATE_IP6_GATEWAY, 53, false},
-    {PRIVATE_IP6_RESOLVER, 80, false},
-    {"::1", 80, false},
-    {"::", 80, false},
-    {"::ffff:203.0.113.5", 80, false},
-    {"fe80::1", 80, false},
-    {"ff02::1", 80, false},
-    {"fd00:ec2::254", 80, false},
+    {"", "203.0.113.5", 443, .verdict = OPEN},
+    {"", "223.255.255.255", 80, .verdict = OPEN},
+    {"", "172.32.0.0", 80, .verdict = OPEN},
+    {"", "2001:db8::2", 443, .verdict = OPEN},
+    {"", "10.0.0.2", 80, .verdict = PRIVATE},
+    {"", "172.31.255.255", 80, .verdict = PRIVATE},
+    {"", "192.168.0.1", 80, .verdict = PRIVATE},
+    {"", "100.127.0.1", 80, .verdict = PRIVATE},
+    {"", "198.19.0.1", 80, .verdict = PRIVATE},
+    {"", "240.0.0.1", 80, .verdict = PRIVATE},
+    {"", "fd00::1", 80, .verdict = PRIVATE},
+    {"", "fec0::1", 80, .verdict = PRIVATE},
+    {"", "2001::1", 80, .verdict = PRIVATE},
+    {"", "64:ff9b:1::1", 80, .verdict = PRIVATE},
+    {"10.0.0.0/8:5432", "10.1.2.3", 5432, .verdict = OPEN},
+    {"10.0.0.0/8:5432", "10.1.2.3", 5433, .verdict = PRIVATE},
+    {"10.0.0.0/9", "10.127.0.1", 80, .verdict = OPEN},
+    {"10.0.0.0/9", "10.128.0.1", 80, .verdict = PRIVATE},
+    {"[fd00::/8]:443", "fd00::1", 443, .verdict = OPEN},
+    {"::/0", "10.0.0.2", 80, .verdict = PRIVATE},
+    {"0.0.0.0/0", "fd00::1", 80, .verdict = PRIVATE},
+    {"", "203.0.113.5", 443, .verdict = NODE, .is_own = true},
+    {"10.0.0.2", "10.0.0.2", 80, .verdict = NODE, .is_own = true},
+    {"10.0.0.2", "10.0.0.2", 0, .verdict = NODE, .is_own = true},
+    {"10.0.0.0/8:80", "10.0.0.2", 80, .verdict = OPEN, .is_own = true},
+    {"0.0.0.0/0", "198.51.100.7", 80, .verdict = NODE},
+    {"0.0.0.0/0:80", "198.51.100.7", 80, .verdict = OPEN},
+    {"", "10.0.0.1", 4700, .verdict = PRIVATE},
+    {"", "10.0.0.1", 4700, .verdict = OPEN, .has_api = true},
+    {"", "10.0.0.1", 4701, .verdict = PRIVATE, .has_api = true},
+    {"", "10.0.0.2", 4700, .verdict = PRIVATE, .has_api = true},
+    {"0.0.0.0/0:80", "127.1.2.3", 80, .verdict = SPECIAL},
+    {"0.0.0.0/0:80", "0.0.0.0", 80, .verdict = SPECIAL},
+    {"0.0.0.0/0:80", "169.254.169.254", 80, .verdict = SPECIAL},
+    {"0.0.0.0/0:80", "168.63.129.16", 80, .verdict = SPECIAL},
+    {"0.0.0.0/0:80", "100.100.100.200", 80, .verdict = SPECIAL},
+    {"0.0.0.0/0", "255.255.255.255", 67, .verdict = SPECIAL},
+    {"0.0.0.0/0", "224.0.0.251", 5353, .verdict = SPECIAL},
+    {"0.0.0.0/0", PRIVATE_IP4_GATEWAY, 53, .verdict = SPECIAL},
+    {"0.0.0.0/0", PRIVATE_IP4_RESOLVER, 53, .verdict = SPECIAL},
+    {"::/0", PRIVATE_IP6_GATEWAY, 53, .verdict = SPECIAL},
+    {"::/0", PRIVATE_IP6_ALIAS, 80, .verdict = SPECIAL},
+    {"::/0", "::1", 80, .verdict = SPECIAL},
+    {"::/0", "::", 80, .verdict = SPECIAL},
+    {"::/0", "fe80::1", 80, .verdict = SPECIAL},
+    {"::/0", "ff02::1", 80, .verdict = SPECIAL},
+    {"::/0", "fd00:ec2::254", 80, .verdict = SPECIAL},
 };
 
-START_TEST(a_packet_passes_only_to_other_hosts_and_to_allowed_ports)
+START_TEST(a_destination_is_open_only_if_it_is_public_or_allowed)
 {
-    uint8_t packet[IP6_PACKET_SIZE];
-    size_t size = write_packet(packet, destinations[_i].address, destinations[_i].port);
-    ck_assert_int_eq(judge(packet, size),
-                     destinations[_i].passes ? PACKET_PASSES : PACKET_IS_REFUSED);
+    g_autoptr(outbound_rules) rules =
+        outbound_rules_new((char *[]){(char *)destinations[_i].rule}, 1, destinations[_i].has_api,
+                           OUTBOUND_NETWORK "198.51.100.0/24\n" OUTBOUND_SERVER "10.0.0.1:4700\n");
+    struct in6_addr address = address_parse_mapped(destinations[_i].address);
+    ck_assert_int_eq(
+        outbound_rules_judge(rules, &address, destinations[_i].port, destinations[_i].is_own),
+        destinations[_i].verdict);
+}
+END_TEST
+
+START_TEST(a_rule_that_could_be_misread_is_invalid)
+{
+    static const char *const texts[] = {
+        "",          "5432",       "db:5432",         "10.0.0.1/8",     "10.0.0.0/33",
+        "10.0.0.0/", "10.0.0.1:",  "10.0.0.1:0",      "10.0.0.1:65536", "10.1",
+        "010.0.0.1", " 10.0.0.1",  "[10.0.0.1]:1",    "fd00::/8:443",   "[fd00::]/8",
+        "[fd00::/8", "fd00::/129", "::ffff:10.0.0.1", "fe80::1%eth0",   "[]:1"};
+    for (size_t i = 0; i < G_N_ELEMENTS(texts); i++)
+        ck_assert_msg(address_range_parse(texts[i], &(struct address_range){0}) != NULL, "%s",
+                      texts[i]);
+}
+END_TEST
+
+START_TEST(addresses_of_translators_lead_to_their_ip4_address)
+{
+    static const char *const texts[] = {"64:ff9b::10.1.2.3", "64:ff9b:1::a01:203",
+                                        "2002:a01:203::1"};
+    struct in6_addr expected = address_parse_mapped("10.1.2.3"), found;
+    for (size_t i = 0; i < G_N_ELEMENTS(texts); i++) {
+        struct in6_addr address = address_parse_mapped(texts[i]);
+        ck_assert(address_translate_to_ip4(&address, &found));
+        ck_assert_mem_eq(&found, &expected, sizeof found);
+    }
+    ck_assert(!address_translate_to_ip4(&expected, &found));
 }
 END_TEST
 
@@ -92,24 +141,32 @@ START_TEST(a_packet_that_could_have_another_destination_is_dropped)
         {"203.0.113.5", 7, 1},    /* a later one */
         {"203.0.113.5", 9, IPPROTO_IPIP},
         {"2001:db8::2", 6, IPPROTO_ROUTING},
+        {"::fffe:203.0.113.5", 35, 0xff}, /* a mapped address */
     };
     for (size_t i = 0; i < G_N_ELEMENTS(changes); i++) {
         uint8_t packet[IP6_PACKET_SIZE];
         size_t size = write_packet(packet, changes[i].address, 80);
-        ck_assert_int_eq(judge(packet, size - 1), PACKET_IS_DROPPED);
+        struct packet_header header;
+        ck_assert(packet_read(packet, size, &header));
+        ck_assert(!packet_read(packet, size - 1, &header));
         packet[changes[i].offset] = changes[i].value;
-        ck_assert_int_eq(judge(packet, size), PACKET_IS_DROPPED);
+        ck_assert(!packet_read(packet, size, &header));
     }
 }
 END_TEST
 
-START_TEST(the_first_name_server_of_each_family_is_reached_through_the_gateway)
+START_TEST(each_name_server_is_reached_through_its_alias)
 {
-    g_autofree char *text =
-        resolv_conf_for_private_network("nameserver 127.0.0.53\nnameserver\t::1\nnameserver "
-                                        "127.0.0.1\nnameserver 10.0.0.9 \nsearch lan");
-    ck_assert_str_eq(text, "nameserver " PRIVATE_IP4_RESOLVER "\nnameserver " PRIVATE_IP6_RESOLVER
-                           "\nnameserver 10.0.0.9\nsearch lan\n");
+    const char *original = "nameserver 10.0.0.9 # a\nnameserver\t::1\nnameserver 127.0.0.1\n"
+                           "nameserver x\nnameserver 10.0.0.3\nnameserver 10.0.0.4\nsearch lan";
+    g_autofree char *text = resolv_conf_for_private_network(original);
+    ck_assert_str_eq(text, "nameserver 192.0.0.3\nnameserver " PRIVATE_IP6_ALIAS
+                           "\nnameserver 192.0.0.4\nnameserver 192.0.0.5\nsearch lan\n");
+    struct name_servers servers = resolv_conf_name_servers(original);
+    struct in6_addr alias = address_parse_mapped("192.0.0.4");
+    struct in6_addr expected = address_parse_mapped("127.0.0.1");
+    ck_assert_mem_eq(&servers.addresses[name_server_find_alias(&alias)], &expected,
+                     sizeof expected);
 }
 END_TEST
 
@@ -141,10 +198,12 @@ Suite *suite_isolation(void)
 {
     Suite *suite = suite_create("isolation");
     TCase *tests = tcase_create("isolation");
-    tcase_add_loop_test(tests, a_packet_passes_only_to_other_hosts_and_to_allowed_ports, 0,
+    tcase_add_loop_test(tests, a_destination_is_open_only_if_it_is_public_or_allowed, 0,
                         G_N_ELEMENTS(destinations));
     tcase_add_test(tests, a_packet_that_could_have_another_destination_is_dropped);
-    tcase_add_test(tests, the_first_name_server_of_each_family_is_reached_through_the_gateway);
+    tcase_add_test(tests, a_rule_that_could_be_misread_is_invalid);
+    tcase_add_test(tests, addresses_of_translators_lead_to_their_ip4_address);
+    tcase_add_test(tests, each_name_server_is_reached_through_its_alias);
     tcase_add_test(tests, output_is_read_at_its_rate_and_empty_lines_count_for_more);
     suite_add_tcase(suite, tests);
     return suite;
