@@ -31,6 +31,11 @@ agent_libagent_a_SOURCES = \
 	agent/isolation/node_isolation.c agent/isolation/node_isolation.h \
 	agent/isolation/outbound_file.c agent/isolation/outbound_file.h \
 	agent/isolation/own_addresses.c agent/isolation/own_addresses.h \
+	agent/isolation/mount_tree.c agent/isolation/mount_tree.h \
+	agent/isolation/network_namespace.c agent/isolation/network_namespace.h \
+	agent/isolation/prepared_namespaces.c agent/isolation/prepared_namespaces.h \
+	agent/isolation/system_root.c agent/isolation/system_root.h \
+	agent/isolation/decide/sandbox_paths.c agent/isolation/decide/sandbox_paths.h \
 	agent/isolation/syscall_filter.c agent/isolation/syscall_filter.h \
 	agent/isolation/decide/gateway_program.h \
 	agent/isolation/decide/outbound_rules.c agent/isolation/decide/outbound_rules.h \

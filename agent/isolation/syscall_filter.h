@@ -5,9 +5,17 @@
 
 #include <glib.h>
 
-/* Returns the filter of isolated children as an array of struct sock_filter, or NULL if it cannot
- * be compiled. It is compiled once, so that a start only has to load it, and is never freed. */
-GBytes *syscall_filter_of_children(void);
+struct syscall_filter {
+    void *program; /* an array of struct sock_filter */
+    size_t size;   /* of that, in bytes */
+    /* " NUMBER=NAME" for each call that is not allowed. The filter passes these, and unknown ones,
+     * to its listener (seccomp_unotify(2)); without one, they fail with ENOSYS. */
+    char *denied_calls;
+};
+
+/* Returns the filter of isolated children, or NULL if it cannot be compiled. It is compiled once,
+ * so that a start only has to load it, and is never freed. */
+const struct syscall_filter *syscall_filter_of_children(void);
 
 /* Sets no_new_privs and loads the same filter into the calling process, which can then also neither
  * execute a program nor signal or trace a process. Returns false with errno. */

@@ -1,4 +1,6 @@
 #include "agent/launch/launch.h"
+#include "agent/isolation/decide/sandbox_paths.h"
+#include "agent/isolation/prepared_namespaces.h"
 #include "agent/launch/api_files.h"
 #include "agent/launch/decide/environment.h"
 #include "agent/launch/notify_path.h"
@@ -31,6 +33,7 @@ struct launch {
     bool secured;
     struct port_pool *ports; /* the owners are "CHILD/LABEL" */
     struct port_owners *owners;
+    struct prepared_namespaces *prepared; /* NULL until the first isolated start */
     char *own_name; /* of the agent's user, as far as it is known without a lookup */
     GMutex mutex;   /* held while `default_account` is looked up */
     struct account default_account;
@@ -89,6 +92,7 @@ bool launch_keeps_own_user(const struct launch *launch, const Brood__ChildSpec *
 void launch_free(struct launch *launch)
 {
     if (launch == NULL) return;
+    prepared_namespaces_close(launch->prepared);
     port_pool_free(launch->ports);
     port_owners_free(launch->owners);
     g_free(launch->runtime_dir);
@@ -364,6 +368,49 @@ static bool check_key(const Brood__Assignment *assignment, struct start_failure 
     return false;
 }
 
+/* `brood init --dir` keeps the files of all daemons next to the agent's directory. */
+static void list_own_directories(const struct launch *launch, Brood__SandboxRequest *sandbox)
+{
+    g_autofree char *above = g_path_get_dirname(launch->data_dir);
+    g_autofree char *settings = g_build_filename(above, "agent.conf", NULL);
+    if (access(settings, F_OK) == 0) MESSAGE_APPEND(sandbox, hidden, g_strdup(above));
+    const char *const directories[] = {BROOD_CONFDIR, launch->data_dir, launch->runtime_dir};
+    for (size_t i = 0; i < G_N_ELEMENTS(directories); i++)
+        if (directories[i] != NULL) MESSAGE_APPEND(sandbox, hidden, g_strdup(directories[i]));
+}
+
+/* `facts` and `variables` have the node's paths. For message_free. */
+static Brood__SandboxRequest *sandbox_request_new(const struct launch *launch,
+                                                  const Brood__Assignment *assignment,
+                                                  struct environment_facts facts, char **variables)
+{
+    Brood__SandboxRequest *sandbox = message_new(&brood__sandbox_request__descriptor);
+    g_auto(GStrv) api = api_files_variables(SANDBOX_AGENT_DIRECTORY, assignment, launch->secured);
+    facts.api_variables = api;
+    facts.data_dir = ISOLATION_DATA_PATH;
+    if (facts.artifacts != NULL) facts.artifacts = ISOLATION_ARTIFACTS_PATH;
+    if (facts.channel_socket != NULL)
+        facts.channel_socket = SANDBOX_AGENT_DIRECTORY "/" WARDEN_CHANNEL_SOCKET;
+    if (facts.libraries_dir != NULL)
+        facts.libraries_dir = SANDBOX_AGENT_DIRECTORY "/" LIBRARIES_DIRECTORY;
+    g_auto(GStrv) inside = environment_variables(assignment->spec, &facts);
+    for (size_t i = 0; inside[i] != NULL; i++)
+        if (g_strcmp0(inside[i], variables[i]) != 0)
+            MESSAGE_APPEND(sandbox, variables, g_strdup(inside[i]));
+    list_own_directories(launch, sandbox);
+    if (api != NULL && launch->program_dir != NULL)
+        sandbox->brood_program = g_build_filename(launch->program_dir, "brood", NULL);
+    return sandbox;
+}
+
+void launch_offer_namespaces(struct launch *launch, struct launch_request *request)
+{
+    if (request->sandbox == NULL) return;
+    if (launch->prepared == NULL) launch->prepared = prepared_namespaces_open();
+    if (launch->prepared != NULL)
+        request->sandbox->prepared = prepared_namespaces_describe(launch->prepared);
+}
+
 bool launch_prepare(struct launch *launch, const Brood__Assignment *assignment,
                     const Brood__ChildStatus *status, const struct account *account,
                     struct launch_request *request, struct start_failure *failure)
@@ -413,7 +460,7 @@ bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assi
         .ports = status->ports,
         .port_count = status->n_ports,
         .user = account->name,
-        .home = account->home != NULL ? account->home : data_dir,
+        .home = account->home,
         .shell = account->shell,
         .notify_socket = notify_socket,
         .watchdog_usec = spec_watchdog_usec(spec),
@@ -434,6 +481,8 @@ bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assi
     request->variables = environment_variables(spec, &facts);
     request->arguments = environment_arguments(spec, request->variables);
     request->directory = environment_directory(spec, request->variables);
+    if (spec_is_isolated(spec))
+        request->sandbox = sandbox_request_new(launch, assignment, facts, request->variables);
     return true;
 }
 
@@ -442,6 +491,7 @@ void launch_request_clear(struct launch_request *request)
     g_strfreev(request->arguments);
     g_strfreev(request->variables);
     g_free(request->directory);
+    message_free(request->sandbox);
     *request = (struct launch_request){.arguments = NULL};
 }
 

@@ -60,6 +60,9 @@ bool launch_prepare_command(struct launch *launch, const Brood__Assignment *assi
                             const Brood__ChildStatus *status, const struct account *account,
                             bool with_libraries, struct launch_request *request,
                             struct start_failure *failure);
+/* Tells the runner of an isolated child where namespaces wait for it. Other requests do not change.
+ */
+void launch_offer_namespaces(struct launch *launch, struct launch_request *request);
 /* Fills in the fields that depend only on the spec: umask, stop, channel and limits. */
 void launch_copy_spec(struct warden_start *start, const Brood__ChildSpec *spec);
 /* Looks up the agent's user, unless an earlier call has found it. The account has no supplementary

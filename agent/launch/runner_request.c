@@ -48,25 +48,31 @@ static bool has_work_after_start(const Brood__ChildSpec *spec)
 }
 
 /* Without it, the runner fails the start. */
-static void borrow_syscall_filter(Brood__RunnerRequest *request)
+static void borrow_syscall_filter(Brood__SandboxRequest *sandbox)
 {
-    GBytes *filter = syscall_filter_of_children();
+    const struct syscall_filter *filter = syscall_filter_of_children();
     if (filter == NULL) return;
-    request->has_syscall_filter = true;
-    request->syscall_filter.data =
-        (uint8_t *)g_bytes_get_data(filter, &request->syscall_filter.len);
+    MESSAGE_SET(sandbox, syscall_filter, ((ProtobufCBinaryData){filter->size, filter->program}));
+    sandbox->denied_calls = filter->denied_calls;
 }
 
-/* The user, directory and variables of `request` with `spec`, for message_free. */
+/* The user, variables and sandbox of `request` with `spec`, for message_free. */
 static Brood__RunnerRequest *inner_request_new(const struct launch_request *request,
                                                const Brood__ChildSpec *spec)
 {
     struct warden_start start = request->message;
     Brood__RunnerRequest inner = BROOD__RUNNER_REQUEST__INIT;
     Brood__ChildSpec given = *spec;
-    given.n_env = 0; /* their values are among the variables */
-    given.n_artifacts = 0;
-    given.cwd = request->directory;
+    /* The values are among the variables. The sandbox needs to know which directories PATH names,
+     * and whether there are artifacts. */
+    Brood__Artifact any = BROOD__ARTIFACT__INIT;
+    given.artifacts = (Brood__Artifact *[]){&any};
+    given.n_artifacts = MIN(spec->n_artifacts, 1);
+    while (given.n_env > 0 && !g_str_equal(given.env[0]->key, "PATH")) {
+        given.env++;
+        given.n_env--;
+    }
+    given.n_env = MIN(given.n_env, 1);
     inner.spec = &given;
     inner.variables = request->variables;
     inner.n_variables = g_strv_length(request->variables);
@@ -75,7 +81,12 @@ static Brood__RunnerRequest *inner_request_new(const struct launch_request *requ
     inner.gid = start.gid;
     inner.groups = start.groups;
     inner.n_groups = start.group_count;
-    if (spec_is_isolated(spec)) borrow_syscall_filter(&inner);
+    Brood__SandboxRequest sandbox;
+    if (request->sandbox != NULL) {
+        sandbox = *request->sandbox;
+        borrow_syscall_filter(&sandbox);
+        inner.sandbox = &sandbox;
+    }
     Brood__RunnerRequest *copy = message_copy(&inner.base);
     expansion_apply_names(copy->spec, g_environ_getenv(request->variables, "BROOD_NODE"));
     return copy;
@@ -133,6 +144,19 @@ void runner_request_of_child(struct launch_request *request, const Brood__ChildS
     start->notify = 1;
 }
 
+/* A secret differs in the sandbox if it is a search path that brood extends. Accepts NULL. */
+static void redact_sandbox(Brood__SandboxRequest *sandbox, const Brood__ChildSpec *spec)
+{
+    for (size_t i = sandbox != NULL ? sandbox->n_variables : 0; i-- > 0;) {
+        g_autofree char *name =
+            g_strndup(sandbox->variables[i], strcspn(sandbox->variables[i], "="));
+        if (secrets_find(spec, name) == NULL) continue;
+        g_free(sandbox->variables[i]);
+        sandbox->n_variables--;
+        sandbox->variables[i] = sandbox->variables[sandbox->n_variables];
+    }
+}
+
 Brood__OwedCleanup *runner_request_owed_cleanup(const struct launch_request *request,
                                                 const Brood__ChildSpec *spec)
 {
@@ -146,6 +170,7 @@ Brood__OwedCleanup *runner_request_owed_cleanup(const struct launch_request *req
     owed->incarnation = request->message.identity.incarnation;
     owed->request = inner_request_new(&redacted, spec);
     g_strfreev(redacted.variables);
+    redact_sandbox(owed->request->sandbox, spec);
     return owed;
 }
 

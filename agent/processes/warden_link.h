@@ -3,6 +3,7 @@
 #define BROOD_AGENT_PROCESSES_WARDEN_LINK_H
 
 #include "agent/helpers/warden/protocol.h"
+#include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <uv.h>
 
@@ -59,6 +60,7 @@ struct launch_request {
     uint64_t key_index;    /* for the runner of a worker: see Assignment; otherwise 0 */
     uint64_t create_index; /* for a runner: see Assignment */
     uint64_t tag;          /* for a check command: the child's process tag, or 0 */
+    Brood__SandboxRequest *sandbox; /* for the runner of an isolated child; otherwise NULL */
     pid_t isolated_runner; /* for `brood exec`: the runner of the child, if that is isolated */
 };
 /* While the socket is full, this and the following messages are queued in order. A lease skips the

@@ -156,6 +156,7 @@ static bool send_request(const struct starts_options *options,
                                     error->message);
         return false;
     }
+    launch_offer_namespaces(options->launch, launch_request); /* the record would outlast them */
     const Brood__ChildStatus *status = manager_status(options->manager, spec->name);
     if (status->runner != NULL)
         runner_request_of_child(launch_request, spec, status, options->warden->cgroup == NULL,

@@ -4,6 +4,8 @@ docs/guides/security.md. Each attempt is harmless, and succeeds if the keys are 
 import os
 import shlex
 
+from tests.lib.cluster import file_name
+
 # The README's file server, which lets anyone who reaches its port read the key's files.
 FILE_SERVER = {
     "name": "files",
@@ -14,8 +16,9 @@ FILE_SERVER = {
 }
 METADATA_ADDRESS = "169.254.169.254"
 PRIVATE_ADDRESS = "172.31.0.2"
-# The numbers of two system calls, for which libc has no functions.
-ADD_KEY, KEYCTL = {"x86_64": (248, 250), "aarch64": (217, 219)}.get(os.uname().machine, (0, 0))
+# The numbers of system calls for which libc has no functions.
+NUMBERS = {"x86_64": (206, 248, 250), "aarch64": (0, 217, 219)}
+IO_SETUP, ADD_KEY, KEYCTL = NUMBERS.get(os.uname().machine, (0, 0, 0))
 KEYCTL_SEARCH, USER_KEYRING, CLONE_NEWUSER = 10, -4, 1 << 28
 
 
@@ -28,6 +31,7 @@ def connect(host, port):
     return python(f"socket.create_connection(('{host}', {port}), 20)")
 
 
+RESERVE_AIO_SLOT = python(f"sys.exit(libc.syscall({IO_SETUP}, 1, ctypes.byref(ctypes.c_ulong())))")
 # The victim runs this in the background.
 ABSTRACT_LISTENER = python(
     "s = socket.socket(socket.AF_UNIX)",
@@ -39,14 +43,18 @@ ABSTRACT_LISTENER = python(
 
 def attempts(victim, node, mark):
     """Maps descriptions to shell commands. `victim` is the key "alice" as the API shows it, with
-    the result of prepare_victim. `node` has its `address`, the path of a `socket` in /run, and the
-    port of the `proxy`. It can reach port 80 of METADATA_ADDRESS and of PRIVATE_ADDRESS, and anyone
-    can write to its /var/lib/open."""
+    the result of prepare_victim. `node` has its `address`, the path of a `socket` in /run, the
+    port of the `proxy`, the `data` directory of its children, and its agent's `settings`. It can
+    reach port 80 of METADATA_ADDRESS and of PRIVATE_ADDRESS, and anyone can write to its
+    /var/lib/open."""
     proxy_port = node["proxy"]
     pid, port = victim["pid"], victim["ports"].get("http", 8080)
     unix = "socket.socket(socket.AF_UNIX).connect"
     return {
-        "read another key's files": f"cat {victim['home']}/diary",
+        "read another key's files": f"cat {node['data']}/{file_name('files/alice')}/diary",
+        "list a directory that all users can read": "ls /var/lib/open",
+        "find brood's own files": f"stat {node['settings']}",
+        "reserve AIO slots": RESERVE_AIO_SLOT,
         "list the other keys": f"grep -q KEY-alice /proc/{pid}/cgroup",
         "read its /tmp": f"cat /tmp/victim-{mark}",
         "read its /var/tmp": f"cat /var/tmp/victim-{mark}",
@@ -86,11 +94,10 @@ def clean_up(facts, mark):
 
 def prepare_victim(shell, mark):
     """`shell` runs a script in the victim and returns its output. `mark` makes the names of its
-    temporary files unique. Returns its `home`, and the id of a shared memory `segment`."""
-    shell(python(f"sys.exit(libc.syscall({ADD_KEY}, b'user', b'k', b'v', 1, {USER_KEYRING}) < 0)"))
-    script = f"touch $HOME/diary {temporary_files(mark)}; echo $HOME; ipcmk -M 1"
-    home, *_, segment = shell(script).split()
-    return {"home": home, "segment": segment}
+    temporary files unique. Returns the id of a shared memory `segment`."""
+    shell(python(f"libc.syscall({ADD_KEY}, b'user', b'k', b'v', 1, {USER_KEYRING})"))
+    script = f"chmod 755 $HOME; touch $HOME/diary {temporary_files(mark)}; ipcmk -M 1"
+    return {"segment": shell(script).split()[-1]}
 
 
 def file_server_with_listener():

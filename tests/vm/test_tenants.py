@@ -72,6 +72,7 @@ def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
     go_public(cluster, tenants.file_server_with_listener() | fields)
     facts = tenants.prepare_victim(lambda script: shell(cluster, "alice", script), "vm")
     node = {"address": GUEST_ADDRESS, "socket": "/run/dbus/system_bus_socket", "proxy": PROXY_PORT}
+    node |= {"data": "/var/lib/brood-agent/data", "settings": "/etc/brood/agent.conf"}
     tried = tenants.attempts(cluster.child("files/alice") | facts, node, "vm")
     done = {what: attempt(cluster, "mallory", script) for what, script in tried.items()}
     expected = bool(fields)

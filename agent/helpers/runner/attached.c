@@ -47,6 +47,10 @@
         is_ready = sandbox_join(context, request->check_of, &failure);
     if (is_ready) failure = exec_context_execute(context, &command, parent, 0);
     fprintf(stderr, "brood: %s\n", failure.reason);
+    Brood__ChildSpec child = *context->spec;
+    child.n_command = 0; /* the sandbox was not made for this one */
+    g_autofree char *unseen = sandbox_explain_missing_path(&child, failure.reason);
+    if (unseen != NULL) fprintf(stderr, "brood: %s\n", unseen);
     bool is_refused =
         failure.class == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND && !failure.not_found;
     _exit(is_refused ? EXIT_NOT_EXECUTABLE : RUNNER_EXIT_NOT_EXECUTED);

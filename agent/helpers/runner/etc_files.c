@@ -4,7 +4,6 @@
  * When a program on the node replaces such a file, as useradd does, the kernel removes the mounts
  * on it in all namespaces. The runner is notified, and covers the new file. */
 #include "agent/helpers/runner/exec_context.h"
-#include "agent/helpers/runner/mount_calls.h"
 #include "agent/isolation/decide/resolv_conf.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
@@ -12,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/openat2.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -19,11 +19,10 @@
 /* Each takes the node's text, which it may change, and returns the child's, for g_free. */
 static char *edit_passwd(const struct exec_context *context, char *text)
 {
-    const char *home = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
     uint32_t id = context->request->uid;
     g_autofree char *name = dynamic_user_name(id);
     return g_strdup_printf("%s\n%s:x:%u:%u:%s:%s:/bin/sh\n", g_strchomp(text), name, id, id, name,
-                           home);
+                           ISOLATION_DATA_PATH);
 }
 
 static char *edit_group(const struct exec_context *context, char *text)
@@ -68,9 +67,9 @@ static bool cover_with_copy(const struct exec_context *context, const struct etc
         if (!write_new_file(file->copy, edited)) return false;
         return mount(file->copy, file->path, NULL, MS_BIND, NULL) == 0;
     }
-    /* The file is a link to the node's /run, which the child does not see. */
+    /* The file is a link to a place that the child does not see, such as the node's /run. */
     g_autofree char *target = g_file_read_link(original, NULL);
-    if (target == NULL || !g_str_has_prefix(target, "/run/")) return true;
+    if (target == NULL) return true;
     g_autofree char *parent = g_path_get_dirname(target);
     return g_mkdir_with_parents(parent, 0755) == 0 && write_new_file(target, edited);
 }

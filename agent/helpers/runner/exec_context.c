@@ -14,11 +14,17 @@ void exec_context_open(struct exec_context *context, const Brood__RunnerRequest 
                                      .variables = variables_new(),
                                      .outside = {-1, -1},
                                      .directory_locks = -1,
+                                     .runner_socket = -1,
                                      .warden = -1,
                                      .mount_changes = -1,
                                      .file_size_limit = UINT64_MAX};
-    for (size_t i = 0; i < request->n_variables; i++) {
-        g_auto(GStrv) pair = g_strsplit(request->variables[i], "=", 2);
+    exec_context_set_variables(context, request->variables, request->n_variables);
+}
+
+void exec_context_set_variables(struct exec_context *context, char *const *variables, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        g_auto(GStrv) pair = g_strsplit(variables[i], "=", 2);
         g_hash_table_replace(context->variables, g_strdup(pair[0]), g_strdup(pair[1]));
     }
 }

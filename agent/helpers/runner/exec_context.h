@@ -3,13 +3,14 @@
 #ifndef BROOD_AGENT_HELPERS_RUNNER_EXEC_CONTEXT_H
 #define BROOD_AGENT_HELPERS_RUNNER_EXEC_CONTEXT_H
 
+#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/life/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
 #include <sys/resource.h>
 
 /* In the sandbox of an isolated child. Only root can enter it. */
-#define ISOLATION_DIRECTORY "/run/brood-isolation"
+#define ISOLATION_DIRECTORY SANDBOX_AGENT_DIRECTORY "/runner"
 
 /* A mount namespace and a root directory in it, as descriptors. */
 struct view {
@@ -27,7 +28,7 @@ struct private_tmp {
 struct exec_context {
     const Brood__RunnerRequest *request;
     const Brood__ChildSpec *spec;
-    GHashTable *variables; /* name → value; without those of env_files */
+    GHashTable *variables; /* name → value; with the node's paths, and without those of env_files */
     struct view outside;   /* outside the sandbox; -1: no sandbox, or it cannot be left */
     int directory_locks;   /* its claims on directories; -1: it has none */
     GSList *relocated;     /* of the spec's directories: see directory_paths.h */
@@ -36,6 +37,8 @@ struct exec_context {
     bool is_cleaning_up; /* commands run even without their working directory or env_files */
 
     /* These are set only in the runner of an isolated child. */
+    bool has_own_root;        /* the runner has entered it, and no longer sees the node's paths */
+    int runner_socket;        /* in a new process: gets the listener of its filter; else -1 */
     int warden;               /* a pidfd, for the node's namespaces; else -1 */
     int mount_changes;        /* has POLLPRI when etc_files_cover may have work; else -1 */
     struct rlimit open_files; /* of the child, with `warden` */
@@ -44,6 +47,8 @@ struct exec_context {
 
 /* exec_context.c. Borrows `request`, and lasts as long as the process. */
 void exec_context_open(struct exec_context *context, const Brood__RunnerRequest *request);
+/* Copies `count` strings of the form NAME=value. */
+void exec_context_set_variables(struct exec_context *context, char *const *variables, size_t count);
 /* Writes a line into the child's log. */
 void exec_context_log(const char *format, ...) G_GNUC_PRINTF(1, 2);
 /* Sets a failure that a retry on this node would not fix. The reason is the text followed by the
@@ -79,6 +84,10 @@ bool sandbox_join(const struct exec_context *context, pid_t runner, struct start
 bool sandbox_leave(const struct exec_context *context, struct start_failure *failure);
 /* Removes its private directories. Call it last, after sandbox_leave. */
 void sandbox_remove(const struct exec_context *context);
+
+/* isolated_root.c. Moves the calling process into the file system of an isolated child. After a
+ * failure, only sandbox_leave restores its own. */
+bool isolated_root_enter(const struct exec_context *context, struct start_failure *failure);
 
 /* isolate.c, for an isolated child. Its runner calls isolation_begin, private_network_open and
  * sandbox_make, in this order. */

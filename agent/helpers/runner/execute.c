@@ -202,14 +202,15 @@ static Brood__Privileges privileges_of(const struct exec_context *context, const
     return hook != NULL ? hook->privileges : spec_process(context->spec)->privileges;
 }
 
-/* An isolated child could not write to the root directory. A privileged program must not find the
- * child's files by default, because interpreters load code from their working directory. */
-static char *working_directory(const struct exec_context *context, const Brood__Hook *hook)
+/* A privileged program must not find the child's files by default, because interpreters load code
+ * from their working directory. For g_free. */
+static char *working_directory(const struct exec_context *context, const Brood__Hook *hook,
+                               char *const *variables)
 {
-    if (context->spec->cwd != NULL) return context->spec->cwd;
-    if (!spec_is_isolated(context->spec) || privileges_of(context, hook) != BROOD__PRIVILEGES__USER)
-        return (char *)"/";
-    return g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+    bool is_privileged = privileges_of(context, hook) != BROOD__PRIVILEGES__USER;
+    if (context->spec->cwd == NULL && is_privileged) return g_strdup("/");
+    char *directory = environment_directory(context->spec, variables);
+    return directory != NULL ? directory : g_strdup("/");
 }
 
 /* The same holds for their home directory. */
@@ -218,6 +219,13 @@ static void withhold_home(struct exec_context *context)
     const char *home = g_hash_table_lookup(context->variables, "HOME");
     if (g_strcmp0(home, g_hash_table_lookup(context->variables, "BROOD_DATA_DIR")) == 0)
         g_hash_table_replace(context->variables, g_strdup("HOME"), g_strdup("/"));
+}
+
+static void use_sandbox_paths(struct exec_context *context)
+{
+    const Brood__SandboxRequest *sandbox = context->request->sandbox;
+    if (sandbox != NULL)
+        exec_context_set_variables(context, sandbox->variables, sandbox->n_variables);
 }
 
 static bool enter_as_user(const struct exec_context *context, const char *directory,
@@ -231,10 +239,10 @@ static bool enter_as_user(const struct exec_context *context, const char *direct
     return spawn_become_user(&same_user, INERT_DIRECTORY, parent, step);
 }
 
-static bool become(const struct exec_context *context, const Brood__Hook *hook, pid_t parent,
-                   struct start_failure *failure)
+/* `spec` has the command and the working directory of this process. */
+static bool become(const struct exec_context *context, const Brood__ChildSpec *spec,
+                   const Brood__Hook *hook, pid_t parent, struct start_failure *failure)
 {
-    const Brood__ChildSpec *spec = context->spec;
     const Brood__Process *process = spec_process(spec);
     Brood__Privileges privileges = privileges_of(context, hook);
     struct warden_start start = {.set_user = 0};
@@ -250,7 +258,7 @@ static bool become(const struct exec_context *context, const Brood__Hook *hook, 
     }
     /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
-    if (!enter_as_user(context, working_directory(context, hook), &start, parent, &step)) {
+    if (!enter_as_user(context, spec->cwd, &start, parent, &step)) {
         *failure = start_failure_from_warden(spec, step, errno);
         return false;
     }
@@ -263,6 +271,7 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
 {
     struct start_failure failure;
     Brood__ChildSpec spec = *context->spec;
+    if (privileges_of(context, hook) != BROOD__PRIVILEGES__FULL) use_sandbox_paths(context);
     if (!read_env_files(context, hook == NULL, &failure)) return failure;
     if (main_pid > 0)
         g_hash_table_replace(context->variables, g_strdup("MAINPID"),
@@ -276,13 +285,14 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_SOCKET");
     }
     if (privileges_of(context, hook) != BROOD__PRIVILEGES__USER) withhold_home(context);
-    spec.cwd = working_directory(context, hook);
     g_auto(GStrv) variables = list_variables(context->variables);
+    g_autofree char *directory = working_directory(context, hook, variables);
+    spec.cwd = directory;
     g_auto(GStrv) arguments = list_arguments(context, &spec, variables);
     if (arguments == NULL || arguments[0] == NULL)
         return start_failure_from_warden(&spec, WARDEN_STEP_EXEC,
                                          arguments == NULL ? E2BIG : ENOENT);
-    if (!become(context, hook, parent, &failure)) return failure;
+    if (!become(context, &spec, hook, parent, &failure)) return failure;
     spawn_exec(arguments, variables);
     int error = errno;
     g_autofree char *missing = error == ENOENT ? interpreter_find_missing(".", arguments[0]) : NULL;

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/fsuid.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 static bool is_child;
@@ -59,6 +60,12 @@ bool file_user_select(const Brood__RunnerRequest *request, bool as_child)
     if (!as_child) prctl(PR_SET_DUMPABLE, 1L);
     errno = cause;
     return was_child;
+}
+
+void file_user_select_for(const Brood__RunnerRequest *request, const char *path)
+{
+    struct stat status;
+    if (stat(path, &status) != 0) file_user_select(request, errno == EACCES);
 }
 
 int file_user_open_directory(const Brood__RunnerRequest *request, int parent, const char *name,

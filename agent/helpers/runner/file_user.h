@@ -12,6 +12,10 @@
  * process if the kernel refuses the change. */
 bool file_user_select(const Brood__RunnerRequest *request, bool as_child);
 
+/* Selects the child's user if root cannot reach the path, as below a private directory on a share.
+ */
+void file_user_select_for(const Brood__RunnerRequest *request, const char *path);
+
 /* Like openat, but tries again as the child's user if access is denied. -1 with errno. */
 int file_user_open_directory(const Brood__RunnerRequest *request, int parent, const char *name,
                              int flags);

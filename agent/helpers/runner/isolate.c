@@ -1,9 +1,9 @@
-/* isolate.c — what an isolated child gets besides the mounts of sandbox.c and the network of
+/* isolate.c — what an isolated child gets besides the mounts of isolated_root.c and the network of
  * private_network.c: its other namespaces, the kernel's file systems, and the restrictions of its
  * processes (docs/design/isolation.md). */
 #include "agent/helpers/runner/exec_context.h"
-#include "agent/helpers/runner/mount_calls.h"
 #include "lib/base/each.h"
+#include "lib/base/files/descriptor_passing.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/own_cgroup.h"
 #include "lib/base/proc/proc.h"
@@ -15,7 +15,7 @@
 #include <linux/seccomp.h>
 #include <sched.h>
 #include <signal.h>
-#include <sys/prctl.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -26,18 +26,14 @@
 #define FILE_SIZE_FILE ISOLATION_DIRECTORY "/file-size-limit"
 #define PLAIN (MS_NOSUID | MS_NOEXEC | MS_NODEV)
 
+/* Runtimes read their limits in /sys/fs/cgroup, and the node's cgroups would name all other
+ * children. The kernel has only a few thousand terminals. */
 static const struct kernel_mount {
     const char *path, *type;
     unsigned long flags;
     const char *options;
 } kernel_mounts[] = {
-    /* The child has a user of its own, so it sees only its own processes. */
-    {"/proc", "proc", PLAIN, "hidepid=invisible"},
-    {"/sys", "sysfs", PLAIN | MS_RDONLY, NULL},
-    /* Runtimes read their limits here, and the node's cgroups would name all other children. */
     {"/sys/fs/cgroup", "cgroup2", PLAIN | MS_RDONLY, NULL},
-    {"/dev/mqueue", "mqueue", PLAIN, NULL},
-    /* The kernel has only a few thousand terminals. */
     {"/dev/pts", "devpts", MS_NOSUID | MS_NOEXEC, "newinstance,ptmxmode=0666,mode=0620,max=64"},
 };
 
@@ -70,9 +66,12 @@ bool isolation_finish(struct exec_context *context, struct start_failure *failur
 {
     if (unshare(CLONE_NEWIPC | CLONE_NEWCGROUP) != 0)
         return exec_context_fail(failure, "isolation: cannot create the namespaces");
+    /* The /sys that all children share has no network interfaces. */
+    if (!spec_has_private_network(context->spec)) {
+        if (mount("sysfs", "/sys", "sysfs", PLAIN | MS_RDONLY, NULL) != 0)
+            return exec_context_fail(failure, "isolation: cannot mount '/sys'");
+    }
     if (!mount_kernel_file_systems(failure)) return false;
-    if (mkdir(ISOLATION_DIRECTORY, 0700) != 0)
-        return exec_context_fail(failure, "isolation: cannot create " ISOLATION_DIRECTORY);
     if (!etc_files_cover(context, failure)) return false;
     context->mount_changes = proc_open(PROC_SELF, "mountinfo", O_RDONLY);
     /* A symbolic link appears together with its content. */
@@ -151,10 +150,21 @@ bool isolation_limit_files(const struct exec_context *context, struct start_fail
 
 bool isolation_filter_calls(const struct exec_context *context, struct start_failure *failure)
 {
-    const ProtobufCBinaryData *bytes = &context->request->syscall_filter;
+    const ProtobufCBinaryData *bytes = &context->request->sandbox->syscall_filter;
     const struct sock_fprog program = {
         .len = (unsigned short)(bytes->len / sizeof(struct sock_filter)),
         .filter = (void *)bytes->data};
-    if (prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0) return true;
+    /* Without a listener, a denied call fails in the same way, but nobody says so. A filter of a
+     * container's runtime may have the only listener that a process can have. */
+    int listener = context->runner_socket < 0
+                       ? -1
+                       : (int)syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER,
+                                      SECCOMP_FILTER_FLAG_NEW_LISTENER, &program);
+    if (listener >= 0) {
+        descriptor_send(context->runner_socket, "", 1, listener);
+        close(listener);
+        return true;
+    }
+    if (syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, 0, &program) == 0) return true;
     return exec_context_fail(failure, "isolation: cannot load the system call filter");
 }

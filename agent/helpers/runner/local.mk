@@ -17,6 +17,7 @@ brood_runner_SOURCES = \
 	agent/helpers/runner/private_tmp.c \
 	agent/helpers/runner/runner_main.c \
 	agent/helpers/runner/runner.c agent/helpers/runner/runner.h \
-	agent/helpers/runner/sandbox.c agent/helpers/runner/mount_calls.h \
+	agent/helpers/runner/sandbox.c agent/helpers/runner/isolated_root.c \
+	agent/helpers/runner/denied_calls.c agent/helpers/runner/denied_calls.h \
 	agent/helpers/runner/exec_context.c agent/helpers/runner/exec_context.h
 brood_runner_LDADD = agent/libagent.a lib/model/libmodel.a lib/base/libbase.a $(RUNNER_LIBS)

@@ -2,10 +2,11 @@
 #include "agent/helpers/runner/port_relay.h"
 #include "agent/isolation/decide/gateway_program.h"
 #include "agent/isolation/decide/outbound_rules.h"
+#include "agent/isolation/network_namespace.h"
+#include "agent/isolation/prepared_namespaces.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/each.h"
-#include "lib/base/files/autoclose.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/expansion.h"
@@ -15,35 +16,21 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/if_tun.h>
-#include <linux/rtnetlink.h>
 #include <linux/sched.h>
-#include <net/if.h>
-#include <net/route.h>
 #include <netdb.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdio.h>
-#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
-#define INTERFACE "eth0"
 #define FINISH_MS 2000
 #define OUTBOUND_FILE_BYTES 65536
 #define SERVERS_REFRESH_S 1
-#define DOCUMENTATION_IP6 "2001:db8::1"
 
 enum { RELAY_SOURCE, GATEWAY_SOURCE, REFRESH_SOURCE };
-
-/* The kernel's struct in6_ifreq, whose header conflicts with those of libc. */
-struct ip6_address_request {
-    struct in6_addr address;
-    uint32_t prefix_bits;
-    int interface;
-};
 
 struct private_network {
     const struct exec_context *context;
@@ -250,147 +237,27 @@ static bool follow_servers(struct private_network *network, struct start_failure
 
 /* ---------------------------------------------------------------- interfaces */
 
-/* The functions that follow take any socket as `control`, and return false with errno. */
-
-static struct ifreq request_for(const char *interface)
+static bool configure(const struct private_network *network, bool with_ip6)
 {
-    struct ifreq request = {0};
-    g_strlcpy(request.ifr_name, interface, sizeof request.ifr_name);
-    return request;
-}
-
-static bool bring_up(int control, const char *interface)
-{
-    struct ifreq request = request_for(interface);
-    request.ifr_flags = IFF_UP | IFF_NOARP;
-    return ioctl(control, SIOCSIFFLAGS, &request) == 0;
-}
-
-static bool set_ip4(int control, unsigned long operation, const char *interface,
-                    struct in_addr value)
-{
-    struct ifreq request = request_for(interface);
-    const struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = value};
-    memcpy(&request.ifr_addr, &address, sizeof address);
-    return ioctl(control, (unsigned)operation, &request) == 0;
-}
-
-/* With `is_default`, also routes all addresses to the interface. */
-static bool add_ip6(const char *interface, const struct in6_addr *address, bool is_default)
-{
-    autoclose int control = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (control < 0) return false;
-    struct ip6_address_request request = {*address, 128, (int)if_nametoindex(interface)};
-    struct in6_rtmsg route = {.rtmsg_flags = RTF_UP, .rtmsg_ifindex = request.interface};
-    bool is_added = ioctl(control, SIOCSIFADDR, &request) == 0 || errno == EEXIST;
-    if (is_added && is_default) is_added = ioctl(control, SIOCADDRT, &route) == 0;
-    return is_added;
-}
-
-/* Lets the program listen on BROOD_ADDRESS, as it would without isolation. */
-static bool add_node_address(int control, const struct sockaddr *address)
-{
-    if (address->sa_family == AF_INET6)
-        return add_ip6("lo", &((const struct sockaddr_in6 *)(const void *)address)->sin6_addr,
-                       false);
-    struct in_addr four = ((const struct sockaddr_in *)(const void *)address)->sin_addr;
-    if (ntohl(four.s_addr) >> 24 == IN_LOOPBACKNET) return true;
-    if (!set_ip4(control, SIOCSIFADDR, "lo:node", four)) return false;
-    return set_ip4(control, SIOCSIFNETMASK, "lo:node", (struct in_addr){INADDR_BROADCAST});
-}
-
-/* Connecting a datagram socket only looks up the route. */
-static bool has_ip6_route(void)
-{
-    struct sockaddr_in6 address = {.sin6_family = AF_INET6, .sin6_port = htons(1)};
-    inet_pton(AF_INET6, DOCUMENTATION_IP6, &address.sin6_addr);
-    autoclose int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) return false;
-    return connect(fd, (struct sockaddr *)&address, sizeof address) == 0;
-}
-
-static bool create_tun(struct private_network *network)
-{
-    struct ifreq request = request_for(INTERFACE);
-    request.ifr_flags = IFF_TUN | IFF_NO_PI;
-    network->tun = open("/dev/net/tun", O_RDWR | O_NONBLOCK | O_CLOEXEC);
-    if (network->tun < 0 || ioctl(network->tun, TUNSETIFF, &request) != 0) return false;
-    /* The device then ends with the namespace, in the background, and not in our close(2). */
-    return ioctl(network->tun, TUNSETPERSIST, 1) == 0;
-}
-
-/* Without one, the kernel sends no router solicitation, which would start the gateway. There is a
- * sysctl for this too, but finding it takes time in proportion to the number of namespaces. */
-static void disable_link_local_address(void)
-{
-    struct {
-        struct nlmsghdr header;
-        struct ifinfomsg link;
-        struct rtattr name_header;
-        char name[RTA_ALIGN(sizeof INTERFACE)];
-        struct rtattr families, ip6, mode_header;
-        uint8_t mode[RTA_ALIGNTO];
-    } request = {
-        .header = {.nlmsg_len = sizeof request,
-                   .nlmsg_type = RTM_SETLINK,
-                   .nlmsg_flags = NLM_F_REQUEST},
-        .name_header = {RTA_LENGTH(sizeof INTERFACE), IFLA_IFNAME},
-        .name = INTERFACE,
-        .families = {RTA_LENGTH(RTA_SPACE(RTA_SPACE(1))), IFLA_AF_SPEC},
-        .ip6 = {RTA_LENGTH(RTA_SPACE(1)), AF_INET6},
-        .mode_header = {RTA_LENGTH(1), IFLA_INET6_ADDR_GEN_MODE},
-        .mode = {IN6_ADDR_GEN_MODE_NONE},
-    };
-    autoclose int routing = socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_ROUTE);
-    if (routing < 0) return;
-    send(routing, &request, sizeof request, 0); /* the kernel may lack IPv6 */
-}
-
-static bool configure_tun(int control, bool with_ip6)
-{
-    struct ifreq size = request_for(INTERFACE);
-    size.ifr_mtu = PRIVATE_MTU;
-    const struct sockaddr anywhere = {.sa_family = AF_INET};
-    struct rtentry route = {.rt_dst = anywhere,
-                            .rt_genmask = anywhere,
-                            .rt_flags = RTF_UP,
-                            .rt_dev = (char[]){INTERFACE}};
-    disable_link_local_address();
-    if (ioctl(control, SIOCSIFMTU, &size) != 0) return false;
-    if (!set_ip4(control, SIOCSIFADDR, INTERFACE, (struct in_addr){inet_addr(PRIVATE_IP4_CHILD)}))
-        return false;
-    if (!bring_up(control, INTERFACE)) return false;
-    if (ioctl(control, SIOCADDRT, &route) != 0) return false;
-    struct in6_addr six;
-    inet_pton(AF_INET6, PRIVATE_IP6_CHILD, &six);
-    return !with_ip6 || add_ip6(INTERFACE, &six, true);
-}
-
-static bool configure(struct private_network *network, int control, bool with_ip6,
-                      struct start_failure *failure)
-{
-    bool is_done = bring_up(control, "lo");
-    if (is_done && network->published != NULL)
-        is_done = add_node_address(control, network->published->ai_addr);
-    if (is_done) is_done = unreserve_own_ports(network);
-    if (is_done) is_done = open_allowed_ports(network);
-    if (!is_done)
-        return exec_context_fail(failure, "isolation: cannot set up the loopback interface");
-    if (network->context->spec->isolation->network == NETWORK(NONE)) return true;
-    if (!create_tun(network))
-        return exec_context_fail(failure, "isolation: outbound connections need /dev/net/tun");
-    if (configure_tun(control, with_ip6)) return true;
-    return exec_context_fail(failure, "isolation: cannot set up the network interface");
+    if (network->tun >= 0 && with_ip6 && !network_namespace_add_ip6()) return false;
+    /* Lets the program listen on BROOD_ADDRESS, as it would without isolation. */
+    if (network->published != NULL) {
+        if (!network_namespace_add_local_address(network->published->ai_addr)) return false;
+    }
+    if (!unreserve_own_ports(network)) return false;
+    return open_allowed_ports(network);
 }
 
 static bool enter_network(struct private_network *network, struct start_failure *failure)
 {
-    bool with_ip6 = has_ip6_route();
-    if (unshare(CLONE_NEWNET) != 0)
-        return exec_context_fail(failure, "isolation: cannot create a network namespace");
-    autoclose int control = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (control < 0) return exec_context_fail(failure, "isolation: cannot create a socket");
-    return configure(network, control, with_ip6, failure);
+    const Brood__RunnerRequest *request = network->context->request;
+    bool with_ip6 = network_namespace_has_ip6();
+    int *tun = request->spec->isolation->network != NETWORK(NONE) ? &network->tun : NULL;
+    if (tun != NULL) *tun = prepared_namespaces_enter_network(request->sandbox->prepared);
+    const char *error = network->tun < 0 ? network_namespace_make(tun) : NULL;
+    if (error != NULL) return exec_context_fail(failure, "isolation: %s", error);
+    if (configure(network, with_ip6)) return true;
+    return exec_context_fail(failure, "isolation: cannot set up the network interfaces");
 }
 
 struct private_network *private_network_open(const struct exec_context *context,

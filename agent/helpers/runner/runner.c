@@ -1,4 +1,5 @@
 #include "agent/helpers/runner/runner.h"
+#include "agent/helpers/runner/denied_calls.h"
 #include "agent/helpers/runner/descendants.h"
 #include "agent/helpers/runner/state_marks.h"
 #include "lib/base/clock.h"
@@ -19,7 +20,7 @@
 #define PIPE_BYTES 65536
 #define KILL_AGAIN_MS 20 /* a kill misses a process that is just being forked */
 
-static const struct task no_task = {.pidfd = -1, .outcome = -1};
+static const struct task no_task = {.pidfd = -1, .outcome = -1, .filter = -1};
 
 static void close_one(int *descriptor)
 {
@@ -40,6 +41,7 @@ static void task_reset(struct task *task)
 {
     close_one(&task->pidfd);
     close_one(&task->outcome);
+    close_one(&task->filter);
     *task = no_task;
 }
 
@@ -49,10 +51,18 @@ void task_signal(const struct task *task, int number)
     else if (task->pid > 0) kill(task->pid, number); /* our own child, not yet reaped */
 }
 
+/* The listener of an isolated process comes first, in a message of its own. */
 static void read_outcome(struct task *task)
 {
-    if (task->outcome < 0) return;
-    if (read(task->outcome, &task->failure, sizeof task->failure) >= 0) close_one(&task->outcome);
+    while (task->outcome >= 0) {
+        struct start_failure failure;
+        int listener;
+        ssize_t size = descriptor_receive(task->outcome, &failure, sizeof failure, &listener);
+        if (size < 0) return;
+        if (listener >= 0) task->filter = listener;
+        if (size == sizeof failure) task->failure = failure;
+        if (size == sizeof failure || size == 0) close_one(&task->outcome);
+    }
 }
 
 static void task_end(struct task *task, int status)
@@ -70,6 +80,7 @@ static void task_end(struct task *task, int status)
     if (!runner->context.request->weak) setsid();
     if (hook != NULL) dup2(runner->hook_errors[1], STDERR_FILENO);
     else if (runner->context.spec->channel) fcntl(WARDEN_CHANNEL_FD, F_SETFD, 0);
+    runner->context.runner_socket = outcome;
     struct start_failure failure =
         exec_context_execute(&runner->context, hook, parent, runner->main.pid);
     ssize_t ignored = write(outcome, &failure, sizeof failure);
@@ -84,7 +95,8 @@ void runner_spawn(struct runner *runner, const Brood__Hook *hook)
     pid_t parent = getpid();
     task_reset(task);
     runner->words = (struct error_line){.size = 0};
-    pid_t pid = pipe2(outcome, O_CLOEXEC | O_NONBLOCK) == 0 ? fork() : -1;
+    const int type = SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK;
+    pid_t pid = socketpair(AF_UNIX, type, 0, outcome) == 0 ? fork() : -1;
     if (pid == 0) run(runner, hook, parent, outcome[1]);
     if (pid < 0) {
         task->failure = start_failure_from_warden(runner->context.spec, WARDEN_STEP_CLONE, errno);
@@ -110,7 +122,10 @@ bool runner_adopt(struct runner *runner, pid_t pid)
 {
     int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
     if (pidfd < 0) return false;
+    int filter = runner->main.filter; /* the descendant has inherited it */
+    runner->main.filter = -1;
     task_reset(&runner->main);
+    runner->main.filter = filter;
     runner->main.pid = pid;
     runner->main.pidfd = pidfd;
     return true;
@@ -216,9 +231,20 @@ static void cover_etc_files(const struct runner *runner)
     if (!etc_files_cover(&runner->context, &failure)) exec_context_log("%s", failure.reason);
 }
 
+/* The listener hangs up when the last process with its filter has ended. */
+static void serve_filter(struct runner *runner, struct task *task, short events)
+{
+    if (events & POLLIN)
+        denied_calls_answer(task->filter, runner->context.request->sandbox, &runner->report);
+    else if (events != 0) close_one(&task->filter);
+}
+
 enum source {
     ADOPTED_MAIN,
     OUTCOME,
+    HOOK_OUTCOME,
+    MAIN_FILTER,
+    HOOK_FILTER,
     SIGNALS,
     HOOK_ERRORS,
     NOTIFICATIONS,
@@ -255,6 +281,9 @@ bool runner_wait(struct runner *runner, uint64_t until_ms)
     struct pollfd sources[SOURCES] = {
         [ADOPTED_MAIN] = {.fd = runner->main.pidfd, .events = POLLIN},
         [OUTCOME] = {.fd = runner->main.outcome, .events = POLLIN},
+        [HOOK_OUTCOME] = {.fd = runner->hook.outcome, .events = POLLIN},
+        [MAIN_FILTER] = {.fd = runner->main.filter, .events = POLLIN},
+        [HOOK_FILTER] = {.fd = runner->hook.filter, .events = POLLIN},
         [SIGNALS] = {.fd = runner->signals, .events = POLLIN},
         [HOOK_ERRORS] = {.fd = runner->hook_errors[0], .events = POLLIN},
         [NOTIFICATIONS] = {.fd = runner->relay, .events = POLLIN},
@@ -264,7 +293,10 @@ bool runner_wait(struct runner *runner, uint64_t until_ms)
     await_sources(runner, sources, until_ms);
     if (sources[MOUNT_CHANGES].revents != 0) cover_etc_files(runner);
     read_signals(runner);
+    serve_filter(runner, &runner->main, sources[MAIN_FILTER].revents);
+    serve_filter(runner, &runner->hook, sources[HOOK_FILTER].revents);
     read_outcome(&runner->main);
+    read_outcome(&runner->hook);
     reap(runner);
     /* An adopted process may have another parent, which alone learns how it ended. */
     if (sources[ADOPTED_MAIN].revents != 0 && runner->main.pid > 0)

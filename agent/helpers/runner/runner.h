@@ -17,7 +17,8 @@
 struct task {
     pid_t pid;                    /* 0: not running */
     int pidfd;                    /* of one that was adopted, else -1 */
-    int outcome;                  /* a pipe that gives `failure`, or EOF on exec; -1 after that */
+    int outcome;                  /* a socket that gives `failure`, or EOF on exec; -1 after that */
+    int filter;                   /* the listener of its system call filter, or -1 */
     int status;                   /* of wait(2), once it has ended */
     struct start_failure failure; /* of class NONE, unless it was not executed */
 };

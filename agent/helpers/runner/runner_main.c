@@ -133,6 +133,7 @@ static char *run_hook(struct runner *runner, const Brood__Hook *hook, hook_condi
     struct child_exit exit = exit_of(task);
     Brood__ChildStatus__Failure class;
     exit.error_line = words;
+    exit.denied_calls = runner->report.denied_calls;
     return exit_reason(&plain, &exit, &class);
 }
 
@@ -194,13 +195,17 @@ static bool prepare_isolation(struct runner *runner, struct start_failure *failu
     return runner->limits != NULL;
 }
 
+/* The marks say which storage each directory is on, and that shows only outside of the sandbox. */
 static bool make_context(struct runner *runner, struct start_failure *failure)
 {
-    runner->context.is_made = false;
-    if (!directories_make(&runner->context, failure)) return false;
-    if (spec_is_isolated(runner->context.spec) && !prepare_isolation(runner, failure)) return false;
-    runner->context.is_made = sandbox_make(&runner->context, failure);
-    return runner->context.is_made;
+    struct exec_context *context = &runner->context;
+    if (!directories_make(context, failure)) return false;
+    if (spec_is_isolated(context->spec) && !prepare_isolation(runner, failure)) return false;
+    if (!context->request->cleanup_only) {
+        if (!state_marks_take(context, &runner->report, failure)) return false;
+    }
+    context->is_made = sandbox_make(context, failure);
+    return context->is_made;
 }
 
 /* Reports the failure and waits for the agent to stop the runner. Exiting immediately would lose
@@ -287,8 +292,6 @@ static bool prepare(struct runner *runner)
     if (!open_cleanup_file(runner, &failure)) return fail(runner, failure.class, failure.reason);
     if (!await_data(runner)) return false;
     if (!make_context(runner, &failure)) return fail(runner, failure.class, failure.reason);
-    if (!state_marks_take(&runner->context, &runner->report, &failure))
-        return fail(runner, failure.class, failure.reason);
     if (runner->context.request->in_place) return true;
     if (runner->report.n_marks > 0) runner_report(runner); /* before a hook writes there */
     if (!run_start_hooks(runner, HOOKS(spec_hooks(runner->context.spec), before_start), is_wanted))

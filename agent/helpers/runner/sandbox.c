@@ -1,9 +1,9 @@
 /* sandbox.c — a mount namespace with read-only paths and a private /tmp. It ends with the child's
- * last process. An isolated child can write only to its own directories, and does not see those in
- * which the node and other children keep their sockets and files. */
+ * last process. An isolated child gets that of isolated_root.c instead. */
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/runner/file_user.h"
-#include "agent/helpers/runner/mount_calls.h"
+#include "agent/isolation/decide/sandbox_paths.h"
+#include "agent/isolation/mount_tree.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
 #include "lib/base/proc/kernel_files.h"
@@ -13,29 +13,24 @@
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <sched.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <unistd.h>
 
-/* If a path has two of these, the later one wins. The last two are a new tmpfs, which the child can
- * write to only with SCRATCH. */
-enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE, HIDDEN, SCRATCH };
+/* If a path has two of these, the later one wins. */
+enum access { SPARED, READ_ONLY, WRITABLE, OWN, OWN_READ_ONLY, PRIVATE };
 
 struct place {
-    char *path; /* without links, in the sandbox */
+    char *path; /* without links */
     enum access access;
-    int tree;         /* a copy of the mounts at the path before any change, or -1 */
-    bool is_revealed; /* it is below a hidden directory, and needs a new mount point */
+    int tree; /* a copy of the mounts at the path before any change, or -1 */
 };
 
 /* The mounts of a sandbox, which are collected before the first is made. */
 struct plan {
     const struct exec_context *context;
     struct start_failure *failure;
-    GArray *places;    /* struct place */
-    GPtrArray *hidden; /* the paths of the places that become a new tmpfs, borrowed from them */
+    GArray *places; /* struct place */
 };
 
 static bool has_mounts(const struct exec_context *context)
@@ -117,152 +112,42 @@ static int compare_places(const void *a, const void *b)
     return order != 0 ? order : (int)one->access - (int)other->access;
 }
 
-/* The child's user may insert a symbolic link into a path after realpath has resolved it. Following
- * that link would mount files that the user cannot access at a path that it can. */
-static int open_exactly(const char *path)
+static bool is_read_only(enum access access)
 {
-    struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
-    return (int)syscall(SYS_openat2, AT_FDCWD, path, &how, sizeof how);
-}
-
-/* Closes `source`, which may be -1. */
-static int copy_tree(int source)
-{
-    if (source < 0) return -1;
-    int tree =
-        open_tree(source, "", AT_EMPTY_PATH | AT_RECURSIVE | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
-    close(source);
-    return tree;
-}
-
-static bool is_within(const char *path, const char *directory)
-{
-    size_t size = strlen(directory);
-    return strncmp(path, directory, size) == 0 && (path[size] == '/' || path[size] == '\0');
-}
-
-static bool is_hidden(const struct plan *plan, const char *real_path)
-{
-    EACH_POINTER (const char, directory, plan->hidden)
-        if (is_within(real_path, directory)) return true;
-    return false;
-}
-
-/* If `given` leads into a hidden directory, returns the place there at which the child will look
- * for it, for free(3). Links in that directory are hidden too, and so are not followed. */
-static char *find_hidden_place(const struct plan *plan, const char *given)
-{
-    g_autofree char *path = plan->hidden->len > 0 ? g_canonicalize_filename(given, "/") : NULL;
-    for (const char *rest = path; rest != NULL && *rest != '\0';) {
-        rest = strchrnul(rest + 1, '/');
-        g_autofree char *start = g_strndup(path, (gsize)(rest - path));
-        g_autofree char *real = realpath(start, NULL);
-        if (real != NULL && is_hidden(plan, real)) return g_strconcat(real, rest, NULL);
-    }
-    return NULL;
-}
-
-static bool is_own(enum access access)
-{
-    return access == OWN || access == OWN_READ_ONLY;
-}
-
-/* A new mount point is open to everyone, so the child must be able to reach the original. */
-static int open_for_revealing(const struct plan *plan, const char *real_path)
-{
-    bool was_child = file_user_select(plan->context->request, true);
-    int source = open_exactly(real_path);
-    file_user_select(plan->context->request, was_child);
-    return source;
+    return access == READ_ONLY || access == OWN_READ_ONLY;
 }
 
 static bool add(struct plan *plan, const char *path, enum access access)
 {
-    g_autofree char *real = realpath(path, NULL);
-    if (real == NULL)
+    struct place place = {realpath(path, NULL), access, -1};
+    if (place.path == NULL)
         return errno == ENOENT ||
                exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
-    struct place place = {find_hidden_place(plan, path), access, -1, false};
-    place.is_revealed = place.path != NULL;
-    if (!place.is_revealed) place.path = strdup(real);
-    bool copies = strcmp(real, "/") != 0;
+    bool copies = strcmp(place.path, "/") != 0;
     if (copies)
-        place.tree = copy_tree(place.is_revealed && !is_own(access) ? open_for_revealing(plan, real)
-                                                                    : open_exactly(real));
+        place.tree = mount_tree_copy(mount_open_exactly(place.path),
+                                     is_read_only(access) ? MOUNT_ATTR_RDONLY : 0);
     bool good = !copies || place.tree >= 0;
     if (!good) exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
     g_array_append_val(plan->places, place);
     return good;
 }
 
-/* `access` is HIDDEN or SCRATCH. */
-static bool hide(struct plan *plan, const char *path, enum access access)
-{
-    struct place place = {realpath(path, NULL), access, -1, false};
-    if (place.path == NULL)
-        return errno == ENOENT ||
-               exec_context_fail(plan->failure, "isolation: cannot hide '%s'", path);
-    if (is_hidden(plan, place.path)) {
-        place_clear(&place);
-        return true;
-    }
-    g_array_append_val(plan->places, place);
-    g_ptr_array_add(plan->hidden, place.path);
-    return true;
-}
-
 static bool add_private(struct plan *plan, const struct private_tmp *tmp)
 {
     if (tmp->target == NULL) return true;
-    struct place place = {g_strdup(tmp->target), PRIVATE, copy_tree(open_exactly(tmp->source)),
-                          false};
-    struct mount_attr plain = {.attr_set = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV};
-    bool good = place.tree >= 0;
-    if (good) good = mount_setattr(place.tree, "", AT_EMPTY_PATH, &plain, sizeof plain) == 0;
-    if (!good) exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", tmp->source);
+    int tree =
+        mount_tree_copy(mount_open_exactly(tmp->source), MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV);
+    if (tree < 0)
+        return exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", tmp->source);
+    struct place place = {g_strdup(tmp->target), PRIVATE, tree};
     g_array_append_val(plan->places, place);
-    return good;
-}
-
-/* A squashed root cannot reach a path below a private directory. Mounting works as either user. */
-static void select_user_for(const struct exec_context *context, const char *path)
-{
-    struct stat status;
-    if (stat(path, &status) == 0) return;
-    file_user_select(context->request, errno == EACCES);
+    return true;
 }
 
 static const char *variable(const struct plan *plan, const char *name)
 {
     return g_hash_table_lookup(plan->context->variables, name);
-}
-
-static bool add_isolation(struct plan *plan)
-{
-    static const char *const scratch[] = {"/tmp", "/var/tmp", "/dev/shm"};
-    for (size_t i = 0; i < G_N_ELEMENTS(scratch); i++)
-        if (!hide(plan, scratch[i], SCRATCH)) return false;
-    /* Every user can read artifacts, and programs such as tar make a data directory readable by
-     * accident. Either of these may be a link to another disk. */
-    g_autofree char *agent = exec_context_agent_directory(plan->context);
-    g_autofree char *artifacts = g_build_filename(agent, ARTIFACTS_DIRECTORY, NULL);
-    g_autofree char *homes = g_path_get_dirname(variable(plan, "BROOD_DATA_DIR"));
-    const char *const hidden[] = {"/run", agent, artifacts, homes};
-    for (size_t i = 0; i < G_N_ELEMENTS(hidden); i++)
-        if (!hide(plan, hidden[i], HIDDEN)) return false;
-    /* Otherwise the variable comes from the spec, and could name any file. */
-    const Brood__ChildSpec *spec = plan->context->spec;
-    bool notifies = spec_uses_notify(spec) || spec_process(spec)->accept_main_pid;
-    const char *socket =
-        notifies && !plan->context->request->cleanup_only ? variable(plan, "NOTIFY_SOCKET") : NULL;
-    if (socket != NULL && !add(plan, socket, OWN_READ_ONLY)) return false;
-    /* Only a token with the root right can name these. */
-    EACH_REPEATED (const char, file, spec, env_files) {
-        const char *path = file + (file[0] == '-');
-        g_autofree char *place = find_hidden_place(plan, path);
-        if (place != NULL && !add(plan, path, OWN_READ_ONLY)) return false;
-    }
-    return add(plan, "/", READ_ONLY);
 }
 
 /* A child with `api` may run brood, even if that has been built below /tmp. */
@@ -271,10 +156,10 @@ static bool add_brood(struct plan *plan)
     g_autofree char *runner = g_file_read_link("/proc/self/exe", NULL);
     if (runner == NULL) return true;
     g_autofree char *path = g_canonicalize_filename("../brood", runner);
-    bool is_invisible = is_hidden(plan, path);
     EACH_IN (const struct private_tmp, tmp, plan->context->tmps, PRIVATE_TMPS)
-        if (tmp->target != NULL && is_within(path, tmp->target)) is_invisible = true;
-    return !is_invisible || add(plan, path, OWN_READ_ONLY);
+        if (tmp->target != NULL && sandbox_path_is_within(path, tmp->target))
+            return add(plan, path, OWN_READ_ONLY);
+    return true;
 }
 
 static bool add_libraries(struct plan *plan)
@@ -308,12 +193,10 @@ static bool add_all(struct plan *plan)
     static const char *const of_kernel[] = {"/dev", "/proc", "/sys"};
     const struct exec_context *context = plan->context;
     const Brood__Sandbox *sandbox = spec_sandbox(context->spec);
-    bool is_isolated = spec_is_isolated(context->spec);
-    bool good = !is_isolated || add_isolation(plan);
-    if (good) good = add(plan, variable(plan, "BROOD_DATA_DIR"), OWN);
+    bool good = add(plan, variable(plan, "BROOD_DATA_DIR"), OWN);
     for (size_t i = 0; good && i < sandbox->n_read_only; i++) {
         good = add(plan, sandbox->read_only[i], READ_ONLY);
-        if (is_isolated || strcmp(sandbox->read_only[i], "/") != 0) continue;
+        if (strcmp(sandbox->read_only[i], "/") != 0) continue;
         for (size_t j = 0; good && j < G_N_ELEMENTS(of_kernel); j++)
             good = add(plan, of_kernel[j], SPARED);
     }
@@ -322,13 +205,13 @@ static bool add_all(struct plan *plan)
     /* Those of an unprivileged agent are in the data directory. */
     for (size_t i = 0; good && geteuid() == 0 && i < context->spec->n_directories; i++) {
         g_autofree char *path = directory_path(context, context->spec->directories[i]);
-        select_user_for(context, path);
+        file_user_select_for(context->request, path);
         good = add(plan, path, WRITABLE);
         file_user_select(context->request, false);
     }
     for (size_t i = 0; good && i < PRIVATE_TMPS; i++)
         good = add_private(plan, &context->tmps[i]);
-    if (!good || !(sandbox->private_tmp || is_isolated)) return good;
+    if (!good || !sandbox->private_tmp) return good;
     return add_own_files(plan);
 }
 
@@ -341,78 +224,50 @@ static bool is_still_there(int tree, int target)
            copied.st_dev == found.st_dev && copied.st_ino == found.st_ino;
 }
 
-/* The files count towards the child's memory limit. A full file system is easier to handle than
- * being killed, so each is smaller than that. */
-static bool mount_tmpfs(const struct exec_context *context, const struct place *place)
+static bool mount_place(const struct place *place)
 {
-    g_autoptr(GString) options = g_string_new(place->access == SCRATCH ? "mode=1777" : "mode=0755");
-    uint64_t memory_bytes = spec_limits(context->spec).memory_bytes;
-    if (memory_bytes > 0)
-        g_string_append_printf(options, ",size=%" G_GUINT64_FORMAT, memory_bytes / 2);
-    if (mount("tmpfs", place->path, "tmpfs", MS_NOSUID | MS_NODEV, options->str) == 0) return true;
-    return errno == ENOENT; /* another one hides it already */
-}
-
-/* A replaced directory hides what was below it, except for these places. */
-static bool needs_mount_point(const struct place *place)
-{
-    return is_own(place->access) || place->is_revealed;
-}
-
-/* `target` is the open path of `place`. */
-static bool mount_on(const struct place *place, int target)
-{
-    int tree = place->tree >= 0 ? place->tree : target;
-    if (!needs_mount_point(place) && place->access != PRIVATE && !is_still_there(tree, target))
-        return false;
-    if (place->access == READ_ONLY || place->access == OWN_READ_ONLY) {
-        struct mount_attr read_only = {.attr_set = MOUNT_ATTR_RDONLY};
-        if (mount_setattr(tree, "", AT_EMPTY_PATH | AT_RECURSIVE, &read_only, sizeof read_only) !=
-            0)
-            return false;
-    }
-    if (tree == target) return true;
-    return move_mount(tree, "", target, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
-}
-
-/* Follows no link, because the path may lead through a directory that the child can write to. */
-static bool make_mount_point(const struct place *place)
-{
-    struct stat status;
-    if (fstat(place->tree, &status) != 0) return false;
-    g_auto(GStrv) names = g_strsplit(place->path + 1, "/", -1);
-    int parent = open("/", O_PATH | O_CLOEXEC);
-    for (char **name = names; parent >= 0 && *name != NULL; name++) {
-        bool is_file = name[1] == NULL && !S_ISDIR(status.st_mode);
-        int next = openat(parent, *name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-        if (next < 0 && errno == ENOENT) {
-            int result =
-                is_file ? mknodat(parent, *name, S_IFREG | 0644, 0) : mkdirat(parent, *name, 0755);
-            if (result == 0) next = openat(parent, *name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-        }
-        close(parent);
-        parent = next;
-    }
-    return parent >= 0 && close(parent) == 0;
-}
-
-static bool mount_place(const struct exec_context *context, const struct place *place)
-{
-    if (place->access == HIDDEN || place->access == SCRATCH) return mount_tmpfs(context, place);
-    if (needs_mount_point(place) && !make_mount_point(place)) return false;
-    autoclose int target = open_exactly(place->path);
+    /* A private directory hides what was below it, except for the child's own files. */
+    if (place->access >= OWN) return mount_tree_attach(place->tree, place->path);
+    autoclose int target = mount_open_exactly(place->path);
     if (target < 0) return errno == ENOENT;
-    return mount_on(place, target);
+    if (place->tree >= 0)
+        return is_still_there(place->tree, target) &&
+               move_mount(place->tree, "", target, "",
+                          MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) == 0;
+    if (!is_read_only(place->access)) return true;
+    struct mount_attr change = {.attr_set = MOUNT_ATTR_RDONLY};
+    return mount_setattr(target, "", AT_EMPTY_PATH | AT_RECURSIVE, &change, sizeof change) == 0;
 }
 
-static bool unshare_mounts(struct exec_context *context)
+/* Root keeps a way back, and any other user needs a user namespace. */
+static bool prepare_to_unshare(struct exec_context *context)
 {
-    if (geteuid() == 0) {
-        if (!view_open(&context->outside, getpid())) return false;
-    } else {
-        if (!unshare_user()) return false;
+    if (geteuid() != 0) return unshare_user();
+    if (view_open(&context->outside, getpid())) return true;
+    context->outside.mounts = -1;
+    return false;
+}
+
+static bool mount_all(struct exec_context *context, struct start_failure *failure)
+{
+    if (unshare(CLONE_NEWNS) != 0)
+        return exec_context_fail(failure, "sandbox: cannot create a mount namespace");
+    if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0)
+        return exec_context_fail(failure, "sandbox: cannot isolate mounts (is / a mount point?)");
+    g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
+    g_array_set_clear_func(places, place_clear);
+    mode_t mask = umask(022);
+    bool good = add_all(&(struct plan){context, failure, places});
+    g_array_sort(places, compare_places);
+    for (guint i = 0; good && i < places->len; i++) {
+        const struct place *place = &g_array_index(places, struct place, i);
+        file_user_select_for(context->request, place->path);
+        good = mount_place(place);
+        file_user_select(context->request, false);
+        if (!good) exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
     }
-    return unshare(CLONE_NEWNS) == 0;
+    umask(mask);
+    return good;
 }
 
 bool sandbox_make(struct exec_context *context, struct start_failure *failure)
@@ -422,25 +277,9 @@ bool sandbox_make(struct exec_context *context, struct start_failure *failure)
     if (spec_sandbox(context->spec)->private_tmp && !is_isolated) {
         if (!private_tmp_make(context, failure)) return false;
     }
-    if (!unshare_mounts(context)) {
-        context->outside.mounts = -1;
+    if (!prepare_to_unshare(context))
         return exec_context_fail(failure, "sandbox: cannot create a mount namespace");
-    }
-    if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0)
-        return exec_context_fail(failure, "sandbox: cannot isolate mounts (is / a mount point?)");
-    g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
-    g_array_set_clear_func(places, place_clear);
-    mode_t mask = umask(022);
-    g_autoptr(GPtrArray) hidden = g_ptr_array_new();
-    bool good = add_all(&(struct plan){context, failure, places, hidden});
-    g_array_sort(places, compare_places);
-    for (guint i = 0; good && i < places->len; i++) {
-        const struct place *place = &g_array_index(places, struct place, i);
-        select_user_for(context, place->path);
-        good = mount_place(context, place);
-        file_user_select(context->request, false);
-        if (!good) exec_context_fail(failure, "sandbox: cannot mount '%s'", place->path);
-    }
-    umask(mask);
-    return good && (!is_isolated || isolation_finish(context, failure));
+    if (!is_isolated) return mount_all(context, failure);
+    context->has_own_root = isolated_root_enter(context, failure);
+    return context->has_own_root && isolation_finish(context, failure);
 }

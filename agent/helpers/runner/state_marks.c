@@ -8,6 +8,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/spec/data_marks.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -47,7 +48,9 @@ static char *place_path(const struct exec_context *context, const struct place *
 /* A share may be mounted on this directory too. -1 with errno. */
 static int open_data_directory(const struct exec_context *context)
 {
-    const char *path = g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
+    const char *path = context->has_own_root
+                           ? ISOLATION_DATA_PATH
+                           : g_hash_table_lookup(context->variables, "BROOD_DATA_DIR");
     return file_user_open_directory(context->request, AT_FDCWD, path, O_RDONLY);
 }
 

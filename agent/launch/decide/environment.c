@@ -6,6 +6,7 @@
 #include "lib/model/manifest/replica.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/expose.h"
+#include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include <string.h>
@@ -140,7 +141,8 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     EACH_INDEXED (const Brood__PortEntry, port, facts->port_count, facts->ports[port_index])
         if (expose_has_port(spec, port->key)) add(variables, "PORT=%u", port->value);
     add(variables, "LANG=C.UTF-8"); /* many programs assume ASCII otherwise */
-    add(variables, "HOME=%s", facts->home);
+    add(variables, "HOME=%s",
+        facts->key == NULL && facts->home != NULL ? facts->home : facts->data_dir);
     add(variables, "LOGNAME=%s", facts->user);
     add(variables, "USER=%s", facts->user);
     add(variables, "SHELL=%s", facts->shell);
@@ -167,8 +169,10 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
 
 char *environment_directory(const Brood__ChildSpec *spec, char *const *variables)
 {
-    if (spec->cwd == NULL) return NULL;
-    return expansion_apply(spec->cwd, variables, g_strv_length((char **)variables));
+    const char *path = spec->cwd;
+    if (path == NULL && (spec_is_key(spec) || spec_is_isolated(spec))) path = "${BROOD_DATA_DIR}";
+    if (path == NULL) return NULL;
+    return expansion_apply(path, variables, g_strv_length((char **)variables));
 }
 
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)

@@ -26,7 +26,7 @@ struct environment_facts {
     uint64_t due_at_ms;             /* since 1970; 0: no schedule has started it */
     Brood__PortEntry *const *ports; /* the allocated ports; none is 0 */
     size_t port_count;
-    const char *user, *home, *shell; /* of the user that the child runs as */
+    const char *user, *home, *shell; /* of the user that the child runs as; `home` may be NULL */
     const char *notify_socket;       /* NULL: it has none */
     uint64_t watchdog_usec;          /* 0: it has no watchdog */
     bool is_copy;                    /* as in Assignment */
@@ -41,7 +41,8 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
 /* Whether only brood sets this variable. */
 bool environment_is_reserved(const char *name);
 
-/* The working directory, with ${BROOD_…} replaced. For g_free; NULL if there is none. */
+/* The working directory, with ${BROOD_…} replaced. It is BROOD_DATA_DIR by default for a key and
+ * for an isolated child. For g_free; NULL if there is none. */
 char *environment_directory(const Brood__ChildSpec *spec, char *const *variables);
 
 /* The command, expanded by expansion_apply. A NULL-terminated vector, for g_strfreev. */

@@ -9,19 +9,20 @@
 
 /* How a process ended. */
 struct child_exit {
-    bool known;             /* false: no warden saw how it ended */
-    bool started;           /* false: its program was never executed */
-    unsigned cut_off_calls; /* that it had received, and did not answer in its last moments */
-    bool fenced;            /* killed because the node's lease had ended */
-    bool stopped;           /* the warden stopped it, on request or in a shutdown */
-    bool before_ready;      /* a success by its code, but the child was not ready yet */
-    int code;               /* of exit(); -1 when a signal ended it */
-    int signal;             /* that ended it, or 0 */
-    enum warden_oom oom;    /* was any of its processes killed for lack of memory? */
-    const char *error_line; /* of its stderr, borrowed; NULL: none */
-    const char *taken_port; /* after a short run: who holds its port; borrowed, or NULL */
-    int sent_signal;        /* the stop signal that was sent, or 0 */
-    bool late;              /* it did not end within limit_ms after that, and was killed */
+    bool known;               /* false: no warden saw how it ended */
+    bool started;             /* false: its program was never executed */
+    unsigned cut_off_calls;   /* that it had received, and did not answer in its last moments */
+    bool fenced;              /* killed because the node's lease had ended */
+    bool stopped;             /* the warden stopped it, on request or in a shutdown */
+    bool before_ready;        /* a success by its code, but the child was not ready yet */
+    int code;                 /* of exit(); -1 when a signal ended it */
+    int signal;               /* that ended it, or 0 */
+    enum warden_oom oom;      /* was any of its processes killed for lack of memory? */
+    const char *error_line;   /* of its stderr, borrowed; NULL: none */
+    const char *taken_port;   /* after a short run: who holds its port; borrowed, or NULL */
+    const char *denied_calls; /* the names of system calls; borrowed, or NULL */
+    int sent_signal;          /* the stop signal that was sent, or 0 */
+    bool late;                /* it did not end within limit_ms after that, and was killed */
     int64_t limit_ms;
     unsigned leftover_count;    /* processes that outlived the main one */
     const char *leftover_names; /* their names; if late, of those killed. Borrowed */

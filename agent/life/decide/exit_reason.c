@@ -92,6 +92,9 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
         g_autofree char *why = out_of_memory(spec, exit->oom);
         g_string_append_printf(text, " (one of its processes was killed earlier: %s)", why);
     }
+    if (exit->denied_calls != NULL && is_own_doing(exit->signal))
+        g_string_append_printf(text, " (the sandbox denied the system call %s)",
+                               exit->denied_calls);
     if (exit->error_line == NULL || exit->error_line[0] == '\0' || !is_own_doing(exit->signal))
         return g_string_free(text, FALSE);
     g_string_append_printf(text, ": %s", exit->error_line);

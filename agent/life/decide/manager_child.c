@@ -245,6 +245,7 @@ struct child_exit child_exit_of_program(const struct child *child, const struct 
         result.sent_signal = signal_from_name(spec->stop_signal);
         result.limit_ms = warden_rest_ms(spec->shutdown_ms, exit->code);
     }
+    result.denied_calls = runner->denied_calls;
     bool is_daemon = spec_process(spec)->forking && !assignment_is_temporary(child->assignment);
     if (runner->leftover_processes != NULL && (result.late || !is_daemon)) {
         result.leftover_count = 1;

@@ -117,11 +117,8 @@ static bool runs_artifact(const Brood__ChildSpec *spec)
 /* Says why a file may be missing only for the child, or is empty. `path` may be NULL. */
 static const char *hint_at_sandbox(const Brood__ChildSpec *spec, const char *path)
 {
-    if (path == NULL) return "";
+    if (path == NULL || spec_is_isolated(spec)) return "";
     bool is_temporary = g_str_has_prefix(path, "/tmp/") || g_str_has_prefix(path, "/var/tmp/");
-    if (spec_is_isolated(spec) && (is_temporary || g_str_has_prefix(path, "/run/")))
-        return "; an isolated child has its own /tmp, /var/tmp and /run, but sees the paths in "
-               "'sandbox.read_only'";
     if (spec->sandbox == NULL || !spec->sandbox->private_tmp || !is_temporary) return "";
     return "; with 'private_tmp', a child has its own /tmp and /var/tmp";
 }

@@ -1,4 +1,5 @@
 #include "agent/users/decide/user_report.h"
+#include "agent/isolation/decide/sandbox_paths.h"
 #include "lib/base/each.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
@@ -17,8 +18,8 @@ static bool mentions_permission(const char *text)
 
 static bool may_be_due_to_isolation(const char *text, const Brood__ChildSpec *spec)
 {
-    return spec_is_isolated(spec) &&
-           (strcasestr(text, "read-only file") != NULL || strstr(text, "/tmp/") != NULL);
+    return spec_is_isolated(spec) && (strcasestr(text, "read-only file") != NULL ||
+                                      strcasestr(text, "permission denied") != NULL);
 }
 
 static bool lacks_port_capability(const Brood__ChildSpec *spec)
@@ -31,19 +32,21 @@ static bool lacks_port_capability(const Brood__ChildSpec *spec)
     return false;
 }
 
-/* Without `always`, only a text that mentions a permission is changed. */
+/* Without `always`, only a text that mentions a permission or an unseen path is changed. */
 static void name_user(char **text, bool always, const char *user, const Brood__ChildSpec *spec,
                       GPtrArray *texts)
 {
     if (*text == NULL) return;
-    if (!always && !mentions_permission(*text)) return;
-    const char *advice = "";
-    if (lacks_port_capability(spec))
-        advice =
-            "; a port below 1024 may need CAP_NET_BIND_SERVICE in process.ambient_capabilities";
+    g_autofree char *unseen = sandbox_explain_missing_path(spec, *text);
+    if (unseen == NULL && !always && !mentions_permission(*text)) return;
+    const char *advice = NULL;
+    if (unseen != NULL) advice = unseen;
+    else if (lacks_port_capability(spec))
+        advice = "a port below 1024 may need CAP_NET_BIND_SERVICE in process.ambient_capabilities";
     else if (may_be_due_to_isolation(*text, spec))
-        advice = "; an isolated child has its own /tmp, and keeps its files in BROOD_DATA_DIR";
-    *text = g_strdup_printf("%s (the child's user is '%s'%s)", *text, user, advice);
+        advice = "an isolated child writes to BROOD_DATA_DIR, /tmp, and sandbox.writable";
+    *text = g_strdup_printf("%s (the child's user is '%s'%s%s)", *text, user,
+                            advice != NULL ? "; " : "", advice != NULL ? advice : "");
     g_ptr_array_add(texts, *text);
 }
 

@@ -18,22 +18,43 @@ static int open_plain_file(const char *path)
     return open(same, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 }
 
-char *interpreter_find_missing(const char *directory, const char *command)
+#define HEAD_SIZE 256 /* as much as the kernel reads */
+
+/* Returns false unless the file has enough to be a program. */
+static bool read_head(const char *path, char head[static HEAD_SIZE])
 {
-    char head[256];
-    if (strchr(command, '/') == NULL) return NULL; /* its location in PATH is unknown */
-    g_autofree char *path = g_build_filename(*command == '/' ? "/" : directory, command, NULL);
     autoclose int fd = open_plain_file(path);
-    if (fd < 0) return NULL;
-    ssize_t size = read(fd, head, sizeof head - 1);
-    if (size < 4) return NULL;
+    ssize_t size = fd >= 0 ? read(fd, head, HEAD_SIZE - 1) : -1;
+    if (size < 4) return false;
     head[size] = '\0';
-    if (memcmp(head, "\177ELF", 4) == 0)
-        return g_strdup("requires a dynamic loader (ELF interpreter) that does not exist");
+    return true;
+}
+
+/* Ends `head` after the name. Returns NULL if it has none. */
+static char *find_name(char *head)
+{
     if (head[0] != '#' || head[1] != '!') return NULL;
     char *name = head + 2 + strspn(head + 2, " \t");
     name[strcspn(name, " \t\n")] = '\0';
-    if (name[0] == '\0' || access(name, F_OK) == 0) return NULL;
+    return name[0] != '\0' ? name : NULL;
+}
+
+char *interpreter_of_script(const char *path)
+{
+    char head[HEAD_SIZE];
+    return read_head(path, head) ? g_strdup(find_name(head)) : NULL;
+}
+
+char *interpreter_find_missing(const char *directory, const char *command)
+{
+    char head[HEAD_SIZE];
+    if (strchr(command, '/') == NULL) return NULL; /* its location in PATH is unknown */
+    g_autofree char *path = g_build_filename(*command == '/' ? "/" : directory, command, NULL);
+    if (!read_head(path, head)) return NULL;
+    if (memcmp(head, "\177ELF", 4) == 0)
+        return g_strdup("requires a dynamic loader (ELF interpreter) that does not exist");
+    char *name = find_name(head);
+    if (name == NULL || access(name, F_OK) == 0) return NULL;
     char *end = name + strlen(name) - 1;
     if (*end == '\r') { /* the kernel treats the CR as part of the name */
         *end = '\0';

@@ -73,6 +73,16 @@ bool isolation_applies(const Brood__ChildSpec *spec, bool is_key,
     return spec_is_isolated(spec) && node->isolation_obstacle == NULL;
 }
 
+/* ---------------------------------------------------------------- paths */
+
+bool isolation_replaces_path(const Brood__ChildSpec *spec, const char *path)
+{
+    g_autofree char *top = g_canonicalize_filename(path, "/");
+    top[1 + strcspn(top + 1, "/")] = '\0';
+    return g_str_equal(top, ISOLATION_DATA_PATH) ||
+           (spec->n_artifacts > 0 && g_str_equal(top, ISOLATION_ARTIFACTS_PATH));
+}
+
 /* ---------------------------------------------------------------- limits */
 
 Brood__Limits isolation_limits(const Brood__ChildSpec *spec, bool is_isolated_key)
@@ -88,9 +98,14 @@ Brood__Limits isolation_limits(const Brood__ChildSpec *spec, bool is_isolated_ke
     return limits;
 }
 
+bool spec_is_key(const Brood__ChildSpec *spec)
+{
+    return strchr(spec->name, '/') != NULL; /* SERVICE/KEY */
+}
+
 bool spec_is_isolated_key(const Brood__ChildSpec *spec)
 {
-    return spec_is_isolated(spec) && strchr(spec->name, '/') != NULL; /* SERVICE/KEY */
+    return spec_is_isolated(spec) && spec_is_key(spec);
 }
 
 Brood__Limits spec_limits(const Brood__ChildSpec *spec)

@@ -57,6 +57,15 @@ bool isolation_check(const Brood__ChildSpec *spec, const struct json_path *at, s
 bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
                               const struct json_path *at, struct fault *fault);
 
+/* ---------------------------------------------------------------- paths */
+
+/* BROOD_DATA_DIR and BROOD_ARTIFACTS, as an isolated child sees them. */
+#define ISOLATION_DATA_PATH "/data"
+#define ISOLATION_ARTIFACTS_PATH "/app"
+
+/* Whether an isolated child with this spec has its own files at this absolute path. */
+bool isolation_replaces_path(const Brood__ChildSpec *spec, const char *path);
+
 /* ---------------------------------------------------------------- limits */
 
 /* Returns the spec's limits. For an isolated key, a limit that the spec omits has its default
@@ -64,7 +73,8 @@ bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
 Brood__Limits isolation_limits(const Brood__ChildSpec *spec, bool is_isolated_key);
 /* The same for the spec of an assignment. */
 Brood__Limits spec_limits(const Brood__ChildSpec *spec);
-/* Whether the spec of an assignment is that of an isolated worker. */
+/* Whether the spec of an assignment is that of a worker, and of an isolated one. */
+bool spec_is_key(const Brood__ChildSpec *spec);
 bool spec_is_isolated_key(const Brood__ChildSpec *spec);
 
 #endif

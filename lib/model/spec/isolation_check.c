@@ -93,6 +93,21 @@ static bool check_key_directories(const Brood__ChildSpec *spec, const struct jso
     return true;
 }
 
+static bool check_listed_paths(const Brood__ChildSpec *spec, const char *field, char *const *paths,
+                               size_t count, const struct json_path *at, struct fault *fault)
+{
+    struct json_path sandbox = json_path_key(at, "sandbox");
+    struct json_path list = json_path_key(&sandbox, field);
+    for (size_t i = 0; i < count; i++) {
+        if (!isolation_replaces_path(spec, paths[i])) continue;
+        struct json_path item = json_path_index(&list, i);
+        return json_path_refuse(&item, fault,
+                                "an isolated child has its own files at this path, and cannot see "
+                                "the node's; mount those at another path of the node");
+    }
+    return true;
+}
+
 bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
                               const struct json_path *at, struct fault *fault)
 {
@@ -102,6 +117,11 @@ bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
         return json_path_refuse_key(&limits, "disk_bytes", fault,
                                     "a disk limit requires 'isolation'");
     }
+    const Brood__Sandbox *sandbox = spec_sandbox(spec);
+    if (!check_listed_paths(spec, "read_only", sandbox->read_only, sandbox->n_read_only, at, fault))
+        return false;
+    if (!check_listed_paths(spec, "writable", sandbox->writable, sandbox->n_writable, at, fault))
+        return false;
     if (!is_on_demand) return true;
     if (spec->user != NULL || spec->user_of != NULL)
         return json_path_refuse_key(at, spec->user != NULL ? "user" : "user_of", fault,

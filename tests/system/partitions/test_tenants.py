@@ -149,6 +149,8 @@ def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
         facts = tenants.prepare_victim(lambda script: shell(cluster, "files/alice", script), mark)
         victim = cluster.child("files/alice") | facts
         node = {"address": cluster.host("n1"), "socket": f"{RUN}/node.sock", "proxy": PROXY_PORT}
+        home = cluster.home("n1")
+        node |= {"data": home / "agent/data", "settings": home / "agent.conf"}
         tried = tenants.attempts(victim, node, mark)
         tried["connect to the proxy of another node"] = tenants.connect(
             cluster.host("n2"), PROXY_PORT
@@ -380,7 +382,8 @@ def test_a_tenant_cannot_make_the_agent_wait(cluster):
 
 def test_the_sandbox_cannot_be_left_or_widened(cluster):
     go_public(cluster)
-    home = shell(cluster, "files/alice", "mkdir $HOME/inner; touch $HOME/inner/diary; echo $HOME")
+    shell(cluster, "files/alice", "mkdir $HOME/inner; touch $HOME/inner/diary")
+    (home,) = cluster.home("n1").glob("agent/data/*alice")
     spy = {"name": "spy", "command": ["sleep", "600"], "isolation": True}
     deploy(cluster, spy, env={"NOTIFY_SOCKET": f"{home}/inner"})
     assert attempt(cluster, "spy", f"ls {home}/inner/diary").returncode != 0

@@ -283,7 +283,7 @@ def test_a_key_keeps_its_files_when_it_moves_on_a_share_with_root_squash(cluster
         (file,) = share.glob("*/f")
         script = f"cat /var/lib/shared/{file.relative_to(share)}"
         assert shell(cluster, ANN, script) == first
-        assert "denied" in attempt(cluster, BOB, script)[1]
+        assert "No such file" in attempt(cluster, BOB, script)[1]
 
 
 @pytest.mark.cluster(servers=1, agents=0)

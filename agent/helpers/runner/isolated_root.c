@@ -1,0 +1,395 @@
+/* isolated_root.c — the file system of an isolated child. It begins with a new root that has only
+ * the system (system_root.h), and adds what this child is given: its program, its own directories,
+ * and the paths that its spec lists (docs/design/isolation.md#files). */
+#include "agent/helpers/runner/exec_context.h"
+#include "agent/helpers/runner/file_user.h"
+#include "agent/isolation/decide/sandbox_paths.h"
+#include "agent/isolation/mount_tree.h"
+#include "agent/isolation/prepared_namespaces.h"
+#include "agent/isolation/system_root.h"
+#include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
+#include "lib/base/files/interpreter.h"
+#include "lib/model/spec/artifact.h"
+#include "lib/model/spec/isolation.h"
+#include "lib/model/spec/spec.h"
+#include <errno.h>
+#include <fcntl.h>
+#include <sched.h>
+#include <sys/stat.h>
+
+#define LINKS_MAX 40 /* in one path, as in the kernel */
+#define SHARED_MODE 01777
+
+/* If a path has two of these, the later one wins. */
+enum kind { LINK, EMPTY, READ_ONLY, WRITABLE };
+
+struct place {
+    char *path; /* in the sandbox, without links */
+    enum kind kind;
+    int tree;     /* of READ_ONLY and WRITABLE: a copy of the node's mounts; else -1 */
+    char *target; /* of a LINK */
+    mode_t mode;  /* of an EMPTY directory, which covers one of the node */
+};
+
+/* The places are collected while the node's files are still in sight. */
+struct plan {
+    const struct exec_context *context;
+    struct start_failure *failure;
+    GArray *places; /* struct place */
+};
+
+static const struct own_directory {
+    const char *path;
+    mode_t mode;
+} own_directories[] = {
+    {"/tmp", SHARED_MODE},           {"/var", 0755},
+    {"/var/tmp", SHARED_MODE},       {"/run", 0755},
+    {"/dev/shm", SHARED_MODE},       {"/dev/pts", 0755},
+    {SANDBOX_AGENT_DIRECTORY, 0755}, {ISOLATION_DIRECTORY, 0700},
+};
+
+static const struct own_link {
+    const char *path, *target;
+} own_links[] = {
+    {"/dev/fd", "/proc/self/fd"},       {"/dev/stdin", "/proc/self/fd/0"},
+    {"/dev/stdout", "/proc/self/fd/1"}, {"/dev/stderr", "/proc/self/fd/2"},
+    {"/dev/ptmx", "pts/ptmx"},          {"/var/run", "../run"},
+};
+
+static void place_clear(void *data)
+{
+    struct place *place = data;
+    close_if_open(&place->tree);
+    g_free(place->path);
+    g_free(place->target);
+}
+
+/* Parents first. */
+static int compare_places(const void *a, const void *b)
+{
+    const struct place *one = a, *other = b;
+    int order = strcmp(one->path, other->path);
+    return order != 0 ? order : (int)one->kind - (int)other->kind;
+}
+
+/* Whether the child sees the node's file at this path, which has no links. */
+static bool is_shown(const struct plan *plan, const char *path)
+{
+    const struct place *nearest = NULL;
+    EACH_ELEMENT (const struct place, place, plan->places) {
+        if (place->kind == LINK || !sandbox_path_is_within(path, place->path)) continue;
+        if (nearest == NULL || compare_places(place, nearest) > 0) nearest = place;
+    }
+    return nearest != NULL ? nearest->kind != EMPTY : sandbox_path_is_system(path);
+}
+
+/* ---------------------------------------------------------------- the node's paths */
+
+/* A child must not choose what it sees. */
+static bool is_of_child(const struct plan *plan, const struct stat *status)
+{
+    return status->st_uid == plan->context->request->uid || status->st_uid >= DYNAMIC_UID_FIRST;
+}
+
+/* Like realpath(3), but adds the links that it follows to the plan, so that the path works in the
+ * sandbox too. For g_free; NULL with errno. */
+static char *resolve(struct plan *plan, const char *path)
+{
+    g_autofree char *done = g_strdup("/"), *text = g_strdup(path);
+    const char *rest = text;
+    for (unsigned links = 0; *(rest += strspn(rest, "/")) != '\0';) {
+        g_autofree char *name = g_strndup(rest, strcspn(rest, "/"));
+        g_autofree char *next = g_canonicalize_filename(name, done);
+        rest += strlen(name);
+        struct stat status;
+        if (lstat(next, &status) != 0) return NULL;
+        if (!S_ISLNK(status.st_mode)) {
+            g_free(done);
+            done = g_steal_pointer(&next);
+            continue;
+        }
+        links++;
+        errno = ELOOP;
+        if (links > LINKS_MAX || is_of_child(plan, &status)) return NULL;
+        char *target = g_file_read_link(next, NULL);
+        if (target == NULL) return NULL;
+        struct place link = {g_steal_pointer(&next), LINK, .tree = -1, .target = target};
+        g_array_append_val(plan->places, link);
+        if (target[0] == '/') done[1] = '\0';
+        g_autofree char *previous = text;
+        rest = text = g_strconcat(target, rest, NULL);
+    }
+    return g_steal_pointer(&done);
+}
+
+/* `source` is on the node, and has no links. Returns false with errno. */
+static bool add_tree(struct plan *plan, const char *source, const char *path, enum kind kind)
+{
+    int tree =
+        mount_tree_copy(mount_open_exactly(source), kind == READ_ONLY ? MOUNT_ATTR_RDONLY : 0);
+    if (tree < 0) return false;
+    struct place place = {g_strdup(path), kind, .tree = tree};
+    g_array_append_val(plan->places, place);
+    return true;
+}
+
+static bool fail_to_mount(const struct plan *plan, const char *path)
+{
+    return exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
+}
+
+/* Shows the node's file at the same path, if it exists. */
+static bool add_path(struct plan *plan, const char *path, enum kind kind)
+{
+    g_autofree char *real = resolve(plan, path);
+    if (real == NULL) return errno == ENOENT || fail_to_mount(plan, path);
+    if (sandbox_path_is_reserved(plan->context->spec, real)) return true;
+    return add_tree(plan, real, real, kind) || fail_to_mount(plan, path);
+}
+
+/* The same, read-only, unless the child sees the file anyway. */
+static bool add_path_if_unseen(struct plan *plan, const char *path)
+{
+    g_autofree char *real = resolve(plan, path);
+    return (real != NULL && is_shown(plan, real)) || add_path(plan, path, READ_ONLY);
+}
+
+/* ---------------------------------------------------------------- the program */
+
+/* Other keys have their directories next to those of this one. */
+static bool holds_declared_directory(const struct plan *plan, const char *tree)
+{
+    EACH_REPEATED (const Brood__Directory, directory, plan->context->spec, directories) {
+        g_autofree char *path = directory_path(plan->context, directory);
+        if (sandbox_path_is_within(path, tree)) return true;
+    }
+    return false;
+}
+
+/* `real` has no links, but may be one. */
+static bool add_program_tree(struct plan *plan, const char *real, bool is_directory)
+{
+    g_autofree char *tree = sandbox_program_tree(real, is_directory);
+    const char *path = holds_declared_directory(plan, tree) && !is_directory ? real : tree;
+    if (is_shown(plan, path) || sandbox_path_is_reserved(plan->context->spec, path)) return true;
+    return add_tree(plan, path, path, READ_ONLY) || errno == ELOOP; /* a link is added already */
+}
+
+/* `path` is from sandbox_list_programs. If it is a link, the program has files at both ends, as
+ * has the interpreter of a virtual environment. Returns false with errno. */
+static bool add_program(struct plan *plan, const char *path)
+{
+    bool is_directory = g_str_has_suffix(path, "/");
+    g_autofree char *real = resolve(plan, path);
+    struct stat status;
+    if (real == NULL || stat(real, &status) != 0) return errno != EACCES;
+    if (!(is_directory ? S_ISDIR(status.st_mode) : S_ISREG(status.st_mode))) return true;
+    if (!add_program_tree(plan, real, is_directory)) return false;
+    if (is_directory || g_str_equal(real, path)) return true;
+    g_autofree char *above = g_path_get_dirname(path), *name = g_path_get_basename(path);
+    g_autofree char *parent = resolve(plan, above);
+    if (parent == NULL) return false;
+    g_autofree char *link = g_build_filename(parent, name, NULL);
+    return add_program_tree(plan, link, false);
+}
+
+static bool add_programs(struct plan *plan)
+{
+    const Brood__ChildSpec *spec = plan->context->spec;
+    g_autoptr(GPtrArray) paths = sandbox_list_programs(spec);
+    const char *brood = plan->context->request->sandbox->brood_program;
+    if (brood != NULL) g_ptr_array_add(paths, g_strdup(brood));
+    EACH_POINTER (const char, path, paths) {
+        if (sandbox_path_is_reserved(spec, path)) continue;
+        bool is_added = add_program(plan, path);
+        g_autofree char *interpreter = is_added ? interpreter_of_script(path) : NULL;
+        if (interpreter != NULL && interpreter[0] == '/') is_added = add_program(plan, interpreter);
+        if (is_added) continue;
+        /* Any other argument may be meant for something else than opening. */
+        if (errno != EACCES || g_str_equal(path, spec->command[0]))
+            return fail_to_mount(plan, path);
+        exec_context_log("the sandbox omits '%s': %s", path, g_strerror(errno));
+    }
+    return true;
+}
+
+/* ---------------------------------------------------------------- the plan */
+
+static const char *variable(const struct plan *plan, const char *name)
+{
+    return g_hash_table_lookup(plan->context->variables, name);
+}
+
+/* Shows one of the agent's directories at another path, unless `source` is NULL or missing, as it
+ * may be in a late clean-up. */
+static bool add_own(struct plan *plan, const char *source, const char *path, enum kind kind)
+{
+    if (source == NULL) return true;
+    g_autofree char *real = realpath(source, NULL);
+    if (real == NULL) return errno == ENOENT || fail_to_mount(plan, source);
+    return add_tree(plan, real, path, kind) || fail_to_mount(plan, source);
+}
+
+/* The agent replaces the file, so a mount of the file itself would keep its old content. */
+static bool add_directory_of(struct plan *plan, const char *name)
+{
+    if (variable(plan, name) == NULL) return true;
+    g_autofree char *source = g_path_get_dirname(variable(plan, name));
+    g_autofree char *last = g_path_get_basename(source);
+    g_autofree char *path = g_build_filename(SANDBOX_AGENT_DIRECTORY, last, NULL);
+    return add_own(plan, source, path, READ_ONLY);
+}
+
+static bool add_libraries(struct plan *plan)
+{
+    const char *search_path = variable(plan, "PYTHONPATH");
+    if (search_path == NULL || !g_str_has_suffix(search_path, "/" LIBRARIES_DIRECTORY "/python"))
+        return true;
+    g_autofree char *agent = exec_context_agent_directory(plan->context);
+    g_autofree char *source = g_build_filename(agent, LIBRARIES_DIRECTORY, NULL);
+    return add_own(plan, source, SANDBOX_AGENT_DIRECTORY "/" LIBRARIES_DIRECTORY, READ_ONLY);
+}
+
+static bool add_own_files(struct plan *plan)
+{
+    const Brood__RunnerRequest *request = plan->context->request;
+    if (!add_own(plan, variable(plan, "BROOD_DATA_DIR"), ISOLATION_DATA_PATH, WRITABLE))
+        return false;
+    if (!add_own(plan, variable(plan, "BROOD_ARTIFACTS"), ISOLATION_ARTIFACTS_PATH, READ_ONLY))
+        return false;
+    if (!add_directory_of(plan, "BROOD_CHANNEL_SOCKET")) return false;
+    if (!add_directory_of(plan, "BROOD_TOKEN_FILE") || !add_libraries(plan)) return false;
+    /* Otherwise the variable comes from the spec, and could name any file. */
+    bool notifies = spec_uses_notify(request->spec) || spec_process(request->spec)->accept_main_pid;
+    if (!notifies || request->cleanup_only) return true;
+    return add_path(plan, variable(plan, "NOTIFY_SOCKET"), READ_ONLY);
+}
+
+static bool add_declared_directories(struct plan *plan)
+{
+    const struct exec_context *context = plan->context;
+    bool is_added = true;
+    for (size_t i = 0; is_added && i < context->spec->n_directories; i++) {
+        g_autofree char *path = directory_path(context, context->spec->directories[i]);
+        file_user_select_for(context->request, path);
+        is_added = add_path(plan, path, WRITABLE);
+        file_user_select(context->request, false);
+    }
+    return is_added;
+}
+
+/* A mount point is open to everyone, so call this as the child's user: it must be able to reach the
+ * originals. */
+static bool add_paths_of_spec(struct plan *plan)
+{
+    const Brood__Sandbox *sandbox = spec_sandbox(plan->context->spec);
+    EACH_REPEATED (const char, path, sandbox, read_only)
+        if (!add_path(plan, path, READ_ONLY)) return false;
+    EACH_REPEATED (const char, path, sandbox, writable)
+        if (!add_path(plan, path, WRITABLE)) return false;
+    for (const char *const *path = sandbox_software_paths; *path != NULL; path++)
+        if (access(*path, F_OK) == 0 && !add_path_if_unseen(plan, *path)) return false;
+    return add_programs(plan);
+}
+
+/* Covers a directory that the child would see as part of a larger tree. */
+static void cover(struct plan *plan, const char *path, mode_t mode)
+{
+    g_autofree char *real = realpath(path, NULL);
+    if (real == NULL || !is_shown(plan, real)) return;
+    struct place place = {g_strdup(real), EMPTY, .tree = -1, .mode = mode};
+    g_array_append_val(plan->places, place);
+}
+
+static bool make_plan(struct plan *plan)
+{
+    const Brood__RunnerRequest *request = plan->context->request;
+    if (!add_own_files(plan) || !add_declared_directories(plan)) return false;
+    file_user_select(request, true);
+    bool is_added = add_paths_of_spec(plan);
+    file_user_select(request, false);
+    if (!is_added) return false;
+    /* Only a token with the root right can name these. */
+    EACH_REPEATED (const char, file, request->spec, env_files)
+        if (!add_path_if_unseen(plan, file + (file[0] == '-'))) return false;
+    EACH_REPEATED (const char, path, request->sandbox, hidden)
+        cover(plan, path, 0755);
+    cover(plan, "/var/tmp", SHARED_MODE);
+    g_array_sort(plan->places, compare_places);
+    return true;
+}
+
+/* ---------------------------------------------------------------- the new root */
+
+/* The functions that follow return false with errno. */
+
+/* The root has the temporary files, which count towards the child's memory limit. A full file
+ * system is easier to handle than being killed, so it is smaller than that. */
+static bool enter_new_root(const struct exec_context *context)
+{
+    bool is_entered = prepared_namespaces_enter_root(context->request->sandbox->prepared)
+                          ? unshare(CLONE_NEWNS) == 0
+                          : system_root_make();
+    if (!is_entered) return false;
+    g_autoptr(GString) options = g_string_new("mode=0755");
+    uint64_t memory_bytes = spec_limits(context->spec).memory_bytes;
+    if (memory_bytes > 0)
+        g_string_append_printf(options, ",size=%" G_GUINT64_FORMAT, memory_bytes / 2);
+    if (!system_root_adopt(options->str)) return false;
+    EACH_IN (const struct own_directory, each, own_directories, G_N_ELEMENTS(own_directories))
+        if (mkdir(each->path, each->mode) != 0) return false;
+    EACH_IN (const struct own_link, each, own_links, G_N_ELEMENTS(own_links))
+        if (symlink(each->target, each->path) != 0) return false;
+    return true;
+}
+
+static bool make_link(const struct place *place)
+{
+    g_autofree char *above = g_path_get_dirname(place->path);
+    g_autofree char *name = g_path_get_basename(place->path);
+    autoclose int parent = mount_point_make(above, true);
+    if (parent < 0) return false;
+    return symlinkat(place->target, parent, name) == 0 || errno == EEXIST;
+}
+
+static bool make_empty(const struct place *place)
+{
+    char source[] = ISOLATION_DIRECTORY "/XXXXXX";
+    if (mkdtemp(source) == NULL || chmod(source, place->mode) != 0) return false;
+    autoclose int tree = mount_tree_copy(mount_open_exactly(source), 0);
+    return tree >= 0 && mount_tree_attach(tree, place->path);
+}
+
+static bool make_place(const struct plan *plan, const struct place *place)
+{
+    if (place->kind == EMPTY) return make_empty(place);
+    if (place->kind != LINK) return mount_tree_attach(place->tree, place->path);
+    return sandbox_path_is_reserved(plan->context->spec, place->path) || make_link(place);
+}
+
+static bool build(const struct plan *plan)
+{
+    const Brood__RunnerRequest *request = plan->context->request;
+    if (!enter_new_root(plan->context))
+        return exec_context_fail(plan->failure, "isolation: cannot create the root directory");
+    EACH_ELEMENT (const struct place, place, plan->places) {
+        file_user_select_for(request, place->path);
+        bool is_made = make_place(plan, place);
+        file_user_select(request, false);
+        if (!is_made) return fail_to_mount(plan, place->path);
+    }
+    return true;
+}
+
+bool isolated_root_enter(const struct exec_context *context, struct start_failure *failure)
+{
+    g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
+    g_array_set_clear_func(places, place_clear);
+    struct plan plan = {context, failure, places};
+    if (!make_plan(&plan)) return false;
+    mode_t mask = umask(0);
+    bool is_built = build(&plan);
+    umask(mask);
+    return is_built;
+}

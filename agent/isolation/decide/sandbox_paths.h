@@ -1,0 +1,41 @@
+/* sandbox_paths.h — which of the node's paths an isolated child sees, and where it finds its own
+ * files (docs/design/isolation.md#files). Pure; any thread. */
+#ifndef BROOD_AGENT_ISOLATION_DECIDE_SANDBOX_PATHS_H
+#define BROOD_AGENT_ISOLATION_DECIDE_SANDBOX_PATHS_H
+
+#include "lib/model/schema/spec.pb-c.h"
+#include <glib.h>
+
+/* Takes the place of the agent's directories, for what a child gets from those: `api`, the channel
+ * and the libraries. See isolation.h for /data and /app. */
+#define SANDBOX_AGENT_DIRECTORY "/.brood"
+
+/* NULL-terminated lists of the node's paths that every isolated child can read, if they exist. The
+ * first are as old as the operating system, and the others come with software that is added. */
+extern const char *const sandbox_system_paths[];
+extern const char *const sandbox_software_paths[];
+
+/* Whether `path` is `directory`, or below it. Both are canonical. */
+bool sandbox_path_is_within(const char *path, const char *directory);
+/* Whether this canonical path is among sandbox_system_paths, or below one. */
+bool sandbox_path_is_system(const char *path);
+/* Whether the sandbox has something else at this canonical path, which the node's must not replace.
+ */
+bool sandbox_path_is_reserved(const Brood__ChildSpec *spec, const char *path);
+
+/* The paths by which the spec names its program: the absolute paths among the arguments of all its
+ * commands, its working directory, and the directories of its PATH. Each directory ends with a
+ * slash. A path with a variable is left out, because a visitor may choose the value. For
+ * g_ptr_array_unref. */
+GPtrArray *sandbox_list_programs(const Brood__ChildSpec *spec);
+
+/* The tree that belongs to one of those paths, which has been made canonical: usually the file's
+ * directory, or the parent of a directory named `bin`. It is never a directory of unrelated things,
+ * such as /srv or a home, unless `is_directory` says that the spec names it. For g_free. */
+char *sandbox_program_tree(const char *path, bool is_directory);
+
+/* If an error message says that a file is missing, and the child would not see that file even if
+ * the node had it: says so, and names the remedy. For g_free; otherwise NULL. */
+char *sandbox_explain_missing_path(const Brood__ChildSpec *spec, const char *message);
+
+#endif

@@ -1,0 +1,176 @@
+"""What an isolated key sees of its node, and at which paths (docs/guides/isolation.md#files)."""
+
+import json
+import os
+import pathlib
+import shutil
+
+import pytest
+
+from tests.lib import tenants
+from tests.lib.harness import call, wait_until
+from tests.system.partitions.test_tenants import (
+    TenantMachines,
+    attempt,
+    deploy,
+    go_public,
+    run,
+    serves,
+    shell,
+)
+
+pytestmark = [
+    pytest.mark.cluster(kind=TenantMachines, servers=1, agents=2, lease_ms=None),
+    pytest.mark.timeout(240),
+]
+SERVE = tenants.FILE_SERVER["command"]
+
+
+def write(path, text, mode=0o644):
+    path = pathlib.Path(path)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(text)
+    path.chmod(mode)
+
+
+def failure_of(cluster, name, **fields):
+    cluster.put({"name": name, "isolation": True, "restart": "temporary"} | fields, wait=None)
+    return cluster.wait_state(name, "failed")["reason"]
+
+
+def test_a_key_sees_its_program_and_nothing_beside_it(cluster):
+    # A script in a virtual environment, whose interpreter is elsewhere, behind a link to a release.
+    write("/var/lib/releases/2/bin/serve", "#!/var/lib/venv/bin/python\nimport main\n", 0o755)
+    write("/var/lib/releases/2/lib/data", "beside the program")
+    write("/var/lib/releases/1/lib/data", "")
+    os.symlink("releases/2", "/var/lib/current")
+    os.makedirs("/var/lib/python/bin")
+    shutil.copy(os.path.realpath("/usr/bin/python3"), "/var/lib/python/bin/python3")
+    call("/var/lib/python/bin/python3", "-m", "venv", "--without-pip", "/var/lib/venv")
+    (packages,) = pathlib.Path("/var/lib/venv").glob("lib/*/site-packages")
+    write(packages / "main.py", f"import os\nos.system('exec {' '.join(SERVE)}')\n")
+    for path in ("one.conf", "other.conf", "models/small", "private/diary"):
+        write(f"/var/lib/{path}", path)
+    go_public(
+        cluster,
+        command=["/var/lib/current/bin/serve", "--config=/var/lib/one.conf", "/var/lib/private"],
+        sandbox={"read_only": ["/var/lib/models", "/", "/sys/fs/cgroup"]},
+    )
+    seen = shell(cluster, "files/alice", "cd /var/lib; echo * releases/*; cat current/lib/data")
+    assert seen == "current models one.conf python releases venv releases/2\nbeside the program"
+    assert (
+        shell(cluster, "files/alice", "find /sys/fs/cgroup /sys/class/net -name '*mallory*'") == ""
+    )
+    top = set(shell(cluster, "files/alice", "ls /").split())
+    assert not top & {"boot", "home", "mnt", "root", "srv"}, top
+    for path in ("/x", "/etc/x", "/usr/x", "/var/lib/models/x", "/var/lib/venv/x", "/run/x"):
+        assert attempt(cluster, "files/alice", f"touch {path}").returncode != 0, path
+    shell(cluster, "files/alice", "touch /tmp/x /var/tmp/x /dev/shm/x; script -qec tty /dev/null")
+
+
+def test_a_key_does_not_see_brood_or_other_keys_in_a_tree_that_it_is_given(cluster):
+    write("/var/lib/notes/serve", '#!/bin/sh\nexec "$@"\n', 0o755)
+    go_public(
+        cluster,
+        command=["/var/lib/notes/serve", *SERVE],
+        directories=[{"type": "state", "path": "notes/${BROOD_NAME}"}],
+        sandbox={"read_only": [str(cluster.home("n1").parent)]},
+    )
+    shell(cluster, "files/alice", "chmod 755 $STATE_DIRECTORY")
+    assert "alice" not in shell(cluster, "files/mallory", "ls -a $STATE_DIRECTORY/..")
+    assert shell(cluster, "files/mallory", f"ls -A {cluster.home('n1')}") == ""
+
+
+def test_a_link_of_a_key_shows_it_nothing(cluster):
+    write("/var/lib/private/diary", "")
+    os.mkdir("/var/lib/open")
+    os.chmod("/var/lib/open", 0o1777)
+    sandbox = {"writable": ["/var/lib/open"]}
+    go_public(cluster, sandbox=sandbox)
+    shell(cluster, "files/mallory", "ln -s /var/lib/private /var/lib/open/bin")
+    deploy(cluster, tenants.FILE_SERVER, sandbox=sandbox, env={"PATH": "/bin:/var/lib/open/bin"})
+    assert serves(cluster, "mallory") and serves(cluster, "alice")
+    for key in ("alice", "mallory"):
+        assert attempt(cluster, f"files/{key}", "ls /var/lib/open/bin/diary").returncode != 0
+
+
+def test_paths_do_not_change_with_the_key_the_node_or_the_release(cluster):
+    hook = {"command": ["/bin/sh", "-c", 'cp "$SETTINGS" ${BROOD_DATA_DIR}/copy']}
+    fields = {
+        "env": {"SETTINGS": "${BROOD_ARTIFACTS}/settings"},
+        "hooks": {"before_start": [hook | {"privileges": "full"}]},
+    }
+    go_public(cluster, artifacts=[{"to": "settings", "text": "light"}], **fields)
+    script = "echo $BROOD_DATA_DIR $HOME $PWD $(getent passwd $USER | cut -d: -f6) $SETTINGS"
+    for key in ("alice", "mallory"):
+        assert shell(cluster, f"files/{key}", script) == "/data /data /data /data /app/settings"
+    shell(cluster, "files/alice", "ln -s $SETTINGS link; ln -s $HOME/copy other; rm copy")
+    deploy(
+        cluster, tenants.FILE_SERVER, "n2", artifacts=[{"to": "settings", "text": "dark"}], **fields
+    )
+    assert serves(cluster, "alice")
+    assert shell(cluster, "files/alice", "cat link other; echo $BROOD_NODE") == "darkdarkn2"
+
+    manifest = json.dumps(tenants.FILE_SERVER | {"sandbox": {"read_only": ["/data/models"]}})
+    refusal = cluster.run("apply", "-f", "-", stdin=manifest)
+    assert refusal.returncode != 0 and "read_only" in refusal.stderr, refusal.stderr
+
+
+def test_a_key_without_isolation_has_its_data_directory_as_its_home(cluster):
+    hook = {"command": ["/bin/sh", "-c", 'echo "hook in $PWD at $HOME."'], "privileges": "full"}
+    for fields in ({"user": "nobody"}, {"hooks": {"before_start": [hook]}}):
+        go_public(cluster, isolation=False, **fields)
+        pid = cluster.child("files/alice")["pid"]
+        (home,) = cluster.home("n1").glob("agent/data/*alice")
+        assert os.readlink(f"/proc/{pid}/cwd") == str(home)
+        assert shell(cluster, "files/alice", "echo $HOME $PWD") == f"{home} {home}"
+    assert "hook in / at /." in run(cluster, "logs", "files/alice")
+
+
+def test_a_failure_names_the_denied_call_or_the_missing_path(cluster):
+    reason = failure_of(cluster, "aio", command=["/bin/sh", "-c", tenants.RESERVE_AIO_SLOT])
+    assert "denied the system call io_setup" in reason
+    assert "denied the system call io_setup" in run(cluster, "logs", "aio")
+    hooks = {"before_start": [{"command": ["/bin/sh", "-c", tenants.RESERVE_AIO_SLOT]}]}
+    assert "io_setup" in failure_of(cluster, "hook", command=["true"], hooks=hooks)
+
+    # A tenant that tries them all gets errors, and a short log.
+    flood = tenants.python("[libc.syscall(n) for _ in range(20) for n in range(600, 900)]", "1 / 0")
+    assert "number 600" in failure_of(cluster, "flood", command=["/bin/sh", "-c", flood])
+    assert len(run(cluster, "logs", "flood").splitlines()) < 20
+
+    write("/var/lib/models/small", "", 0o755)
+    reason = failure_of(cluster, "cat", command=["/bin/sh", "-c", "cat /var/lib/models/small"])
+    assert "sees the node's '/var/lib/models/small' only if sandbox.read_only" in reason
+    assert "sandbox" not in failure_of(cluster, "typo", command=["/var/lib/models/smal"])
+    go_public(cluster)
+    done = cluster.run("exec", "--no-stdin", "files/alice", "--", "/var/lib/models/small")
+    assert done.returncode == 127 and "sandbox.read_only" in done.stderr
+
+
+def test_no_key_gets_a_namespace_that_another_has_had(cluster):
+    go_public(cluster)
+    # The kernel reuses the numbers of namespaces, but no cookie.
+    cookie = tenants.python("print(socket.socket().getsockopt(socket.SOL_SOCKET, 71, 8).hex())")
+    script = "test ! -e /tmp/used; touch /tmp/used; test $(ipcs -m | grep -c ^0x) = 0; ipcmk -M 1"
+    cookies = set()
+    for number in range(6):
+        assert serves(cluster, f"key{number}")
+        cookies.add(shell(cluster, f"files/key{number}", f"{script} >/dev/null; {cookie}"))
+        run(cluster, "stop", f"files/key{number}")
+    assert len(cookies) == 6
+
+
+def test_a_key_sees_what_the_node_has_mounted_since_the_first_start(cluster):
+    go_public(cluster)
+    os.mkdir("/etc/late")
+    call("mount", "-t", "tmpfs", "-o", "mode=755", "none", "/etc/late")
+    write("/etc/late/settings", "")
+
+    def a_new_key_sees_it():
+        key = os.urandom(4).hex()
+        assert serves(cluster, key)
+        return attempt(cluster, f"files/{key}", "cat /etc/late/settings").returncode == 0
+
+    wait_until("a new key sees it", a_new_key_sees_it)
+    assert "/etc/passwd" not in pathlib.Path("/proc/self/mountinfo").read_text()
