@@ -54,6 +54,7 @@ def attempts(victim, node, mark):
         "read another key's files": f"cat {node['data']}/{file_name('files/alice')}/diary",
         "list a directory that all users can read": "ls /var/lib/open",
         "find brood's own files": f"stat {node['settings']}",
+        "open a file for huge pages": python("os.memfd_create('pages', os.MFD_HUGETLB)"),
         "reserve AIO slots": RESERVE_AIO_SLOT,
         "list the other keys": f"grep -q KEY-alice /proc/{pid}/cgroup",
         "read its /tmp": f"cat /tmp/victim-{mark}",

@@ -25,6 +25,11 @@ SHARED = {
     f"{WARDEN}/protocol": (*FEATURES, RUNNER, "cli/commands"),
     f"{WARDEN}/kernel/spawn": ("agent/launch", RUNNER),  # a command starts as its child does
     f"{WARDEN}/kernel/notify_bind": ("agent/checks", RUNNER),
+    # The agent makes namespaces in advance, and a runner makes those that it does not get.
+    "agent/isolation/mount_tree": (RUNNER,),
+    "agent/isolation/network_namespace": (RUNNER,),
+    "agent/isolation/prepared_namespaces": (RUNNER,),
+    "agent/isolation/system_root": (RUNNER,),
     f"{WARDEN}/kernel/process_tag": FEATURES,
     f"{WARDEN}/kernel/node_memory": ("agent", "cli/commands"),  # placement counts what is enforced
 }

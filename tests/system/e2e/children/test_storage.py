@@ -211,7 +211,8 @@ def test_a_job_without_a_user_takes_over_only_its_own_data(cluster, start_node):
 def test_a_file_that_the_private_tmp_hides_is_explained(cluster, start_node):
     start_node("a")
     for name, fields in (("a", {"command": ["/tmp/app"]}), ("b", {"cwd": "/var/tmp/app"})):
-        cluster.put({"name": name, "isolation": True, "command": ["true"], **fields}, wait=None)
+        spec = {"name": name, "sandbox": {"private_tmp": True}, "command": ["true"]}
+        cluster.put(spec | fields, wait=None)
         assert "its own /tmp" in cluster.wait_state(name, "failed")["reason"]
 
 
