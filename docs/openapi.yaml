@@ -5233,7 +5233,7 @@ components:
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` for a key and with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user.", "example": "www-data:adm"}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
         isolation: {"x-one-of": [{"type": "boolean"}, {"$ref": "#/components/schemas/Isolation"}], "description": "Isolates the workload, or each key of an on-demand service. `true` and `false` are short for `enabled`. In a secured cluster, the keys of a service with `expose` are isolated by default."}
@@ -5379,6 +5379,7 @@ components:
             missing_data: {"type": "string"}
             data_wait_round: {"type": "integer", "format": "int64"}
             storage_warning: {"type": "string"}
+            denied_calls: {"type": "string"}
             exceeded_limit: {"type": "string"}
         leftovers: {"type": "string"}
         reloaded_index: {"type": "integer", "format": "int64"}
@@ -6243,7 +6244,7 @@ components:
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` for a key and with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user."}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
         isolation: {"$ref": "#/components/schemas/StoredIsolation"}
@@ -7114,8 +7115,8 @@ components:
       properties:
         no_new_privileges: {"type": "boolean", "x-default": false, "description": "Ignores set-user-ID bits and file capabilities."}
         private_tmp: {"type": "boolean", "x-default": false, "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
-        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees."}
-        writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
+        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees. An isolated child sees these in addition to the system and its program."}
+        writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`, or further trees for an isolated child. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
     SaveResponse:
       type: "object"
       description: "The response to a save."
@@ -7430,7 +7431,7 @@ components:
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
         command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
-        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
+        cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` for a key and with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user."}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
         isolation: {"$ref": "#/components/schemas/StoredIsolation"}
@@ -7701,8 +7702,8 @@ components:
       properties:
         no_new_privileges: {"type": "boolean", "description": "Ignores set-user-ID bits and file capabilities."}
         private_tmp: {"type": "boolean", "description": "Gives the child its own empty `/tmp` and `/var/tmp`."}
-        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees."}
-        writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
+        read_only: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Absolute paths of read-only trees. An isolated child sees these in addition to the system and its program."}
+        writable: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Exceptions to `read_only`, or further trees for an isolated child. The child's `directories` and `BROOD_DATA_DIR` are always writable."}
     StoredSaves:
       type: "object"
       nullable: true
