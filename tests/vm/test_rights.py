@@ -163,7 +163,7 @@ def test_two_keys_with_their_own_users_cannot_reach_each_others_data(cluster):
             assert run(key, f"echo private >{place}/{key}") == [0, ""]
         attempts[key] = [
             *(f"cat {place}/{key}" for place in places),
-            *(f"touch {place}/new" for place in places[:2]),
+            f"touch {places[1]}/new",
             f"cat /proc/{pid}/environ",
             f"cat /proc/{pid}/root/tmp/{key}",
             f"ls /proc/{pid}/fd",

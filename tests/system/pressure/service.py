@@ -58,7 +58,7 @@ class Service:
         entry["command"] = ["/usr/bin/python3", "-S", self.program, self.setting.kind]
         entry["env"] = {"VERSION": version, "START_S": str(self.setting.start_s), "DEFECT": defect}
         if self.setting.kind == SITE:
-            return entry | {"expose": True, "sandbox": {"read_only": [self.program]}}
+            return entry | {"expose": True}
         return entry | {"channel": True, "may_call": [self.name]}
 
     def apply(self, entries, *flags):

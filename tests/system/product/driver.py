@@ -215,7 +215,7 @@ class Driver:
         else:
             manifest["command"] = self.command(service.version)
             # The keys are isolated by default.
-            sandbox = {"read_only": [self.recorder], "writable": [self.fleet.records]}
+            sandbox = {"writable": [self.fleet.records]}
             manifest |= {"expose": True, "sandbox": sandbox}
         if name == NOTES:
             manifest["files"] = "local"

@@ -180,8 +180,8 @@ static void *accept_connections(void *listener)
 
 static void open_notebook(void)
 {
-    if (getenv("BROOD_KEY") != NULL)
-        notes = open_in(variable("BROOD_DATA_DIR"), "notes", "", O_RDWR | O_CREAT | O_APPEND);
+    if (getenv("BROOD_KEY") != NULL) /* like a program that knows nothing of brood */
+        notes = open_in(variable("HOME"), "notes", "", O_RDWR | O_CREAT | O_APPEND);
     uint16_t port = (uint16_t)strtoul(variable("BROOD_PORT_HTTP"), NULL, 10);
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(port)};
     address.sin_addr.s_addr = inet_addr(variable("BROOD_ADDRESS"));

@@ -1,8 +1,10 @@
-/* The pure parts of isolation: which packets pass, resolv.conf, and the meter of output. */
+/* The pure parts of isolation: which packets pass, resolv.conf, which paths a child sees,
+ * and the meter of output. */
 #include "agent/isolation/decide/gateway_program.h"
 #include "agent/isolation/decide/outbound_rules.h"
 #include "agent/isolation/decide/packets.h"
 #include "agent/isolation/decide/resolv_conf.h"
+#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/logs/decide/output_meter.h"
 #include "lib/base/address.h"
 #include "tests/unit/agent/suites.h"
@@ -194,6 +196,48 @@ START_TEST(output_is_read_at_its_rate_and_empty_lines_count_for_more)
 }
 END_TEST
 
+static const struct {
+    const char *path;
+    bool is_directory;
+    const char *tree;
+} programs[] = {
+    {"/srv/notes/main.py", false, "/srv/notes"},
+    {"/srv/venv/bin/python", false, "/srv/venv"},
+    {"/srv/venv/bin", true, "/srv/venv"},
+    {"/srv/app/node_modules/.bin/next", false, "/srv/app/node_modules"},
+    {"/main.py", false, "/main.py"},
+    {"/srv/main.py", false, "/srv/main.py"},
+    {"/home/ann/main.py", false, "/home/ann/main.py"},
+    {"/var/lib/main.py", false, "/var/lib/main.py"},
+    {"/home/ann/bin/tool", false, "/home/ann/bin"},
+    {"/home/ann", true, "/home/ann"},
+};
+
+START_TEST(a_program_brings_its_own_tree_but_no_unrelated_files)
+{
+    g_autofree char *tree = sandbox_program_tree(programs[_i].path, programs[_i].is_directory);
+    ck_assert_str_eq(tree, programs[_i].tree);
+}
+END_TEST
+
+START_TEST(a_path_that_a_visitor_can_choose_is_no_program)
+{
+    Brood__ChildSpec spec = BROOD__CHILD_SPEC__INIT;
+    Brood__StringEntry path = {.key = (char *)"PATH",
+                               .value = (char *)"/srv/${BROOD_KEY}/bin:/srv/env/bin:."};
+    g_auto(GStrv) command =
+        g_strsplit("run /srv/${BROOD_KEY}/a --file=/srv/b x=/srv/c /d/", " ", 0);
+    spec.command = command;
+    spec.n_command = g_strv_length(command);
+    spec.env = (Brood__StringEntry *[]){&path};
+    spec.n_env = 1;
+    g_autoptr(GPtrArray) paths = sandbox_list_programs(&spec);
+    ck_assert_uint_eq(paths->len, 2);
+    ck_assert_str_eq(paths->pdata[0], "/srv/b");
+    ck_assert_str_eq(paths->pdata[1], "/srv/env/bin/");
+}
+END_TEST
+
 Suite *suite_isolation(void)
 {
     Suite *suite = suite_create("isolation");
@@ -205,6 +249,9 @@ Suite *suite_isolation(void)
     tcase_add_test(tests, addresses_of_translators_lead_to_their_ip4_address);
     tcase_add_test(tests, each_name_server_is_reached_through_its_alias);
     tcase_add_test(tests, output_is_read_at_its_rate_and_empty_lines_count_for_more);
+    tcase_add_loop_test(tests, a_program_brings_its_own_tree_but_no_unrelated_files, 0,
+                        G_N_ELEMENTS(programs));
+    tcase_add_test(tests, a_path_that_a_visitor_can_choose_is_no_program);
     suite_add_tcase(suite, tests);
     return suite;
 }
