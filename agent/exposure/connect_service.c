@@ -57,7 +57,9 @@ static union address address_of(const struct attempt *attempt, const struct conn
 }
 
 /* Whoever has a socket can disconnect it, and connect it to any other port of its network. This
- * filter, which cannot be removed, drops all packets from other ports. */
+ * filter, which cannot be removed, drops all packets from other ports. It is of no use on the
+ * node's network, where a proxy has sockets of its own, and recent kernels refuse it to an agent
+ * without CAP_NET_ADMIN. */
 static bool tie_to_port(int socket, uint16_t port)
 {
     struct sock_filter steps[] = {
@@ -83,7 +85,7 @@ static int try_address(struct attempt *attempt, const struct connect_target *tar
                               ? child_network_socket(target->runner, family)
                               : socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
         if (attempt->socket < 0) return errno == ESRCH ? ESTALE : errno;
-        if (!tie_to_port(attempt->socket, target->port)) return errno;
+        if (target->runner >= 0 && !tie_to_port(attempt->socket, target->port)) return errno;
         if (connect(attempt->socket, &address.any, sizeof address) == 0) return 0;
         if (errno != EINPROGRESS) return errno;
     }

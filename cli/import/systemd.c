@@ -116,7 +116,8 @@ static void convert_user(struct unit *unit)
         }
         draft_lose(child, LOSS_LOST, "DynamicUser",
                    "move the data out of /var/lib/private, which only root can access; set "
-                   "'process.supplementary_groups' for an existing Group=");
+                   "'process.supplementary_groups' for an existing Group=; list the paths that the "
+                   "program needs outside of /usr, /etc and /opt in 'sandbox.read_only'");
     } else if (strstr(child->path, "/systemd/user/") != NULL && user.text == NULL) {
         draft_lose(
             child, LOSS_REFUSED, "User",

@@ -14,6 +14,7 @@ from tests.lib.cluster import Cluster
 from tests.lib.harness import assert_stays, free_port, wait_until
 from tests.lib.managed import ManagedCluster
 from tests.lib.programs import Program, connect, send_request
+from tests.system.e2e.children.test_runner_features import node_in
 from tests.system.e2e.cli.test_proxy_http import (
     OK,
     Site,
@@ -118,6 +119,19 @@ def test_isolated_children_have_the_same_port_and_none_on_the_node(cluster):
     deploy(cluster, "near", 1, *program(), local_ports=["http"], isolation=True)
     port = cluster.wait_state("near-0", "running")["ports"]["http"]
     assert Answer(f"127.0.0.1:{port}", "any").port == ask("near").port == port
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, installed=True)
+def test_an_agent_without_root_serves_keys_that_each_have_their_own_home(cluster):
+    with node_in(cluster, "setpriv --reuid=1 --regid=1 --clear-groups".split()):
+        script = "echo $BROOD_KEY >>~/notes; exec /usr/bin/python3 -m http.server $PORT"
+        deploy(cluster, "notes", "on_demand", "/bin/sh", "-c", script)
+        start_proxy(cluster)
+        for key in ("alice", "bob"):
+            with contextlib.closing(connect(f"127.0.0.1:{proxy_port()}")) as connection:
+                headers = {"Host": f"{key}--notes.localhost"}
+                assert send_request(connection, "GET", "/notes", None, headers).text == f"{key}\n"
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)

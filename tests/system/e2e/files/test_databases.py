@@ -53,6 +53,7 @@ class Database:
             "command": [sys.executable, "-c", FRONT.read_text(), self.name],
             "ports": {"http": 0},
             "expose": "http",
+            **({"isolation": False} if self.name == "aio" else {}),  # the sandbox denies it
             # A periodic save could make up for a write that a response's save has missed.
             "saves": {"durable_responses": is_durable, "interval": "24h"},
         }
