@@ -25,20 +25,30 @@ static void shrink_if_empty(GString **buffer)
     *buffer = g_string_new(NULL);
 }
 
+/* Most reads are small, and are copied from a shared buffer. In a large body, they go straight into
+ * the socket's own. */
 static void on_allocate(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer)
 {
     static char shared[READ_BYTES];
     const struct tcp_socket *tcp = handle->data;
+    size_t size = tcp->input->len;
     (void)suggested;
-    *buffer = uv_buf_init(shared, (unsigned)(READ_BYTES - tcp->input->len));
+    *buffer = uv_buf_init(shared, (unsigned)(READ_BYTES - size));
+    if (!tcp->reads_in_place) return;
+    g_string_set_size(tcp->input, READ_BYTES);
+    g_string_truncate(tcp->input, size);
+    buffer->base = tcp->input->str + size;
 }
 
 static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
 {
     struct tcp_socket *tcp = stream->data;
+    if (size <= 0) shrink_if_empty(&tcp->input);
     if (size == 0) return;
-    if (size > 0) g_string_append_len(tcp->input, buffer->base, size);
-    else tcp->has_ended = true;
+    if (size < 0) tcp->has_ended = true;
+    else if (tcp->reads_in_place) g_string_set_size(tcp->input, tcp->input->len + (size_t)size);
+    else g_string_append_len(tcp->input, buffer->base, size);
+    tcp->reads_in_place = size > KEPT_BYTES_MAX;
     if (size < 0 && size != UV_EOF) tcp->has_failed = true;
     tcp_socket_notify(tcp);
     if (tcp->input->len < READ_BYTES) return;
@@ -46,22 +56,34 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buffer)
     uv_read_stop(stream);
 }
 
-void tcp_socket_consume(struct tcp_socket *tcp, size_t size)
+static void resume_reading(struct tcp_socket *tcp, size_t consumed)
 {
-    if (size == 0) return;
-    g_string_erase(tcp->input, 0, (gssize)size);
     shrink_if_empty(&tcp->input);
-    if (tcp->carrier != NULL) tcp->carrier->consumed(tcp->carrier_data, size);
+    if (tcp->carrier != NULL) tcp->carrier->consumed(tcp->carrier_data, consumed);
     if (!tcp->is_paused) return;
     tcp->is_paused = false;
     uv_read_start((uv_stream_t *)&tcp->handle, on_allocate, on_read);
 }
 
+void tcp_socket_consume(struct tcp_socket *tcp, size_t size)
+{
+    if (size == 0) return;
+    g_string_erase(tcp->input, 0, (gssize)size);
+    resume_reading(tcp, size);
+}
+
 size_t tcp_socket_move_input(struct tcp_socket *tcp, GString *output)
 {
     size_t size = tcp->input->len;
-    g_string_append_len(output, tcp->input->str, (gssize)size);
-    tcp_socket_consume(tcp, size);
+    if (output->len > 0 || size <= KEPT_BYTES_MAX) {
+        g_string_append_len(output, tcp->input->str, (gssize)size);
+        tcp_socket_consume(tcp, size);
+        return size;
+    }
+    const GString empty = *output;
+    *output = *tcp->input;
+    *tcp->input = empty;
+    resume_reading(tcp, size);
     return size;
 }
 

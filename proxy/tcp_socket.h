@@ -36,7 +36,7 @@ struct tcp_socket {
     /* Private. */
     const struct tcp_carrier *carrier; /* NULL: it uses `handle` */
     void *carrier_data;
-    bool is_paused, is_shut_down;
+    bool is_paused, is_shut_down, reads_in_place;
     uv_tcp_t handle;
     uv_timer_t timer;
     uv_shutdown_t shutdown;
@@ -59,7 +59,8 @@ void tcp_socket_abort(struct tcp_socket *tcp);
 
 /* Removes `size` bytes from the start of `input`. */
 void tcp_socket_consume(struct tcp_socket *tcp, size_t size);
-/* Consumes all of `input`, appends it to `output`, and returns its size. */
+/* Consumes all of `input`, appends it to `output`, and returns its size. A large input is
+ * not copied if `output` is empty. */
 size_t tcp_socket_move_input(struct tcp_socket *tcp, GString *output);
 /* Sends and empties `output`. May set `has_failed` without a callback. */
 void tcp_socket_flush(struct tcp_socket *tcp);

@@ -536,6 +536,8 @@ static void relay_response_heads(struct visitor *visitor)
 static size_t relay_body(struct http_reader *reader, bool as_chunks, struct tcp_socket *from,
                          GString *output)
 {
+    if (!as_chunks && http_reader_skip_content(reader, from->input->len))
+        return tcp_socket_move_input(from, output);
     size_t used =
         http_reader_read_body(reader, from->input->str, from->input->len, as_chunks, output);
     tcp_socket_consume(from, used);

@@ -367,6 +367,14 @@ size_t http_reader_read_body(struct http_reader *reader, const char *bytes, size
     return used;
 }
 
+bool http_reader_skip_content(struct http_reader *reader, size_t size)
+{
+    if (reader->stage != READING_BODY || size == 0) return false;
+    if (reader->framing != FRAMING_UNTIL_CLOSE && size > reader->remaining_bytes) return false;
+    read_content(reader, size);
+    return true;
+}
+
 void http_reader_end(struct http_reader *reader, bool as_chunks, GString *output)
 {
     if (reader->stage == READING_BODY && reader->framing == FRAMING_UNTIL_CLOSE) {

@@ -75,6 +75,8 @@ void http_reader_clear(struct http_reader *reader);
 size_t http_reader_read_head(struct http_reader *reader, const char *bytes, size_t size);
 size_t http_reader_read_body(struct http_reader *reader, const char *bytes, size_t size,
                              bool as_chunks, GString *output);
+/* If the next `size` bytes are all content of the body, consumes them and returns true. */
+bool http_reader_skip_content(struct http_reader *reader, size_t size);
 /* The peer has closed the connection in an orderly way. The stage becomes DONE or FAILED. */
 void http_reader_end(struct http_reader *reader, bool as_chunks, GString *output);
 
