@@ -1,5 +1,6 @@
 #include "agent/exposure/connect_service.h"
 #include "agent/processes/child_network.h"
+#include "lib/base/each.h"
 #include "lib/base/files/descriptor_passing.h"
 #include "lib/base/handles.h"
 #include "lib/httpd/connect_protocol.h"
@@ -11,6 +12,7 @@
 /* On loopback, connect(2) completes at once unless the program's backlog is full. The few attempts
  * that wait for that, or for a client that is behind, share one timer. */
 #define RETRY_MS 5
+#define WAITING_PER_OFFER_MAX 16 /* so that one full backlog cannot take all places */
 
 struct connect_service {
     connect_lookup *lookup;
@@ -122,10 +124,9 @@ static void continue_connecting(struct attempt *attempt)
     if (error != EALREADY) set_result(attempt, error);
 }
 
-/* Returns whether the attempt is over. With `is_last`, it is. */
-static bool advance(struct attempt *attempt, bool is_last)
+/* Sends the result, if there is one. Returns whether the attempt is over. With `is_last`, it is. */
+static bool deliver(struct attempt *attempt, bool is_last)
 {
-    if (attempt->stage != HAS_RESULT) continue_connecting(attempt);
     if (attempt->stage != HAS_RESULT && is_last) set_result(attempt, ETIMEDOUT);
     if (attempt->stage != HAS_RESULT) return false;
     const struct connect_response response = {attempt->request.number, attempt->error};
@@ -141,10 +142,19 @@ static void on_retry(uv_timer_t *timer)
     struct connect_service *service = timer->data;
     for (unsigned count = service->waiting.length; count > 0; count--) {
         struct attempt *attempt = g_queue_pop_head(&service->waiting);
-        if (advance(attempt, uv_now(timer->loop) >= attempt->end_ms)) g_free(attempt);
+        if (attempt->stage != HAS_RESULT) continue_connecting(attempt);
+        if (deliver(attempt, uv_now(timer->loop) >= attempt->end_ms)) g_free(attempt);
         else g_queue_push_tail(&service->waiting, attempt);
     }
     if (g_queue_is_empty(&service->waiting)) uv_timer_stop(timer);
+}
+
+static bool may_wait(const struct connect_service *service, uint64_t pass)
+{
+    unsigned count = 0;
+    EACH_LINKED (const struct attempt, attempt, service->waiting.head)
+        count += attempt->request.pass == pass;
+    return count < WAITING_PER_OFFER_MAX && service->waiting.length < service->waiting_max;
 }
 
 static void begin_attempt(struct connect_client *client, const struct connect_request *request)
@@ -154,7 +164,10 @@ static void begin_attempt(struct connect_client *client, const struct connect_re
                               .request = *request,
                               .end_ms = uv_now(client->poll.loop) + CONNECT_ATTEMPT_MS,
                               .socket = -1};
-    if (advance(&attempt, service->waiting.length >= service->waiting_max)) return;
+    continue_connecting(&attempt);
+    if (attempt.stage != HAS_RESULT && !may_wait(service, request->pass))
+        set_result(&attempt, EAGAIN);
+    if (deliver(&attempt, service->waiting.length >= service->waiting_max)) return;
     if (g_queue_is_empty(&service->waiting)) uv_timer_start(&service->retry, on_retry, 1, RETRY_MS);
     g_queue_push_tail(&service->waiting, g_memdup2(&attempt, sizeof attempt));
 }

@@ -24,6 +24,15 @@ static void message_free(struct message *message)
 typedef struct message Message;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(Message, message_free)
 
+static size_t read_body(Message *message, const char *bytes, size_t size, bool may_skip,
+                        bool as_chunks)
+{
+    if (!may_skip || !http_reader_skip_content(&message->reader, size))
+        return http_reader_read_body(&message->reader, bytes, size, as_chunks, message->body);
+    g_string_append_len(message->body, bytes, (gssize)size);
+    return size;
+}
+
 static Message *read_message(enum message_role role, const char *bytes, size_t size, size_t step,
                              bool as_chunks)
 {
@@ -35,7 +44,7 @@ static Message *read_message(enum message_role role, const char *bytes, size_t s
         const char *at = bytes + message->used;
         size_t part = MIN(step, size - message->used);
         if (reader->stage == READING_HEAD) message->used += http_reader_read_head(reader, at, part);
-        else message->used += http_reader_read_body(reader, at, part, as_chunks, message->body);
+        else message->used += read_body(message, at, part, step == 1 && !as_chunks, as_chunks);
     }
     http_reader_end(reader, as_chunks, message->body);
     return message;

@@ -56,6 +56,12 @@ bool call_link_is_congested(const struct link *link)
     return false;
 }
 
+bool call_link_is_local(const struct link *link)
+{
+    (void)link;
+    return false;
+}
+
 void call_link_close(struct link *link)
 {
     (void)link;

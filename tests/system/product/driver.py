@@ -218,7 +218,7 @@ class Driver:
             sandbox = {"writable": [self.fleet.records]}
             manifest |= {"expose": True, "sandbox": sandbox}
         if name == NOTES:
-            manifest["files"] = "local"
+            manifest |= {"files": "local", "ports": {"http": 80}}
         if name == LEDGERS:
             manifest["saves"] = {"durable_responses": True}
         if service.idle_ms:

@@ -29,10 +29,11 @@ from tests.system.e2e.cli.test_proxy_http import (
 pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 
 OLD_S = 0.8  # after which an unused connection is old
-PIDFD_GETFD = 438
+PIDFD_GETFD, SYN_SENT = 438, "02"
 # Responds with its key, $PORT, the client's port and the number of requests that it has executed.
 # Its arguments are its server class, its host, its port, and optionally what it does instead with a
-# request that arrives after 0.65 s: the keep-alive timeout then always loses the race.
+# request that arrives after 0.65 s: "close" the connection, or "read" the request first, which for a
+# POST counts as executing it. Its keep-alive timeout thus coincides with every such request.
 PROGRAM = """
 import http.server, itertools, os, select, socket, sys, time
 kind, host, port, *late = sys.argv[1:]
@@ -42,8 +43,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def handle_one_request(self):
         select.select([self.connection], [], [])
         if late and self.answered and time.monotonic() > self.answered + 0.65:
-            if late == ["read"]:
-                self.connection.recv(9999)
+            if late == ["read"] and self.connection.recv(9999).startswith(b"POST"):
+                next(executed)
             self.close_connection = True
         else:
             super().handle_one_request()
@@ -232,11 +233,22 @@ def test_the_proxy_keeps_only_as_many_connections_as_it_has_descriptors_to_spare
 
 @pytest.mark.sanitized
 def test_a_request_waits_while_the_backlog_of_its_program_is_full(cluster):
+    def count_attempts():
+        sockets = pathlib.Path("/proc/self/net/tcp").read_text(encoding="ascii")
+        return sockets.count(f":{site.listener.getsockname()[1]:04X} {SYN_SENT} ")
+
     site = Site(cluster)
     site.listener.shutdown(socket.SHUT_RD)
     site.listener.listen(0)
     with socket.create_connection(site.listener.getsockname()):
         client = visit(request())
         wait_until("an attempt times out", lambda: metric("connect_failures_total") > 0)
+
+        # The agent goes on with the attempts of visitors that have left, but only with a few.
+        wait_until("it tries again", lambda: count_attempts() > 0)
+        for _ in range(40):
+            with contextlib.closing(visit(request())):
+                time.sleep(0.01)
+            assert count_attempts() <= 16
     site.accept().send(OK)
     assert client.read_response() == (200, b"ok")

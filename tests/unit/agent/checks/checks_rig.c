@@ -68,10 +68,16 @@ static void on_event(const struct manager_event *event, void *data)
     child_checks_update(checks, "web");
 }
 
+static void on_probing(const char *name, void *data)
+{
+    (void)name, (void)data;
+}
+
 void checks_rig_set_up(void)
 {
     stepped_clock_begin();
-    struct child_checks_hooks hooks = {.watched = watched_of, .feed = on_event};
+    struct child_checks_hooks hooks = {
+        .watched = watched_of, .feed = on_event, .probing = on_probing};
     directory = g_dir_make_tmp("brood-checks-XXXXXX", NULL);
     uv_loop_init(&loop);
     runner_request_locate(WARDEN_PATH); /* no cgroups here, so a runner starts each command */
