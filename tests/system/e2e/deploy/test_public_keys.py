@@ -33,7 +33,7 @@ def test_an_exposed_port_is_declared_and_is_the_default_of_the_readiness_check(c
     assert refusal["field"] == "/expose"
     for kind, spec in (("children", EXPOSED), ("services", EXPOSED | {"count": 1})):
         assert cluster.api("PUT", f"/v1/{kind}/a.room", spec, 400)["field"].endswith("/expose")
-    fixed = EXPOSED | {"count": "on_demand", "ports": {"http": 8080}}
+    fixed = EXPOSED | {"count": "on_demand", "ports": {"http": 8080}, "isolation": False}
     assert cluster.api("PUT", "/v1/services/room", fixed, 400)["field"].endswith("/expose")
     for name, given, wanted in (
         ("a", None, ("tcp", "http")),
