@@ -138,6 +138,18 @@ def test_private_networks_are_open_only_by_range_and_port(cluster):
         assert serves(cluster, "alice") and reached() == {"loopback"}
 
 
+def test_a_translator_does_not_lead_into_a_private_network(cluster):
+    add_ip6()
+    public, private = f"64:ff9b::{INTERNET}", f"64:ff9b::{OUTSIDE}"
+    for address in (public, private):
+        call("ip", "address", "add", address, "dev", "br0", "nodad")
+    with socket.create_server(("", 5001), family=socket.AF_INET6):
+        go_public(cluster)
+        assert reaches(cluster, public, 5001) and not reaches(cluster, private, 5001)
+        allow(cluster, OUTSIDE)
+        assert reaches(cluster, private, 5001)
+
+
 def test_the_log_names_the_first_refused_destinations_once(cluster):
     go_public(cluster)
     for _ in range(2):
