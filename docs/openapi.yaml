@@ -6033,7 +6033,7 @@ components:
         max_outage_ms: {"type": "integer", "format": "int64"}
         maintenance_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "The length of the maintenance window; 0: there is none."}
         maintenance_until: {"type": "integer", "format": "int64", "nullable": true, "description": "The end of the maintenance window, by the servers' measure of elapsed time."}
-        node_networks: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "As in the cluster's settings."}
+        node_networks: {"type": "array", "items": {"type": "string"}, "description": "As in the cluster's settings."}
         witnesses:
           type: "object"
           properties:
@@ -6971,7 +6971,7 @@ components:
       properties:
         method: {"type": "string"}
         path: {"type": "string"}
-        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "public", "known", "agent", "join", "server", "bootstrap"]}
+        right: {"type": "string", "enum": ["read", "operate", "deploy", "admin", "metrics", "backup", "call", "visit", "public", "known", "agent", "join", "server", "bootstrap"]}
         scope: {"type": "string", "enum": ["none", "all", "any", "each", "child", "application", "group", "rollout"]}
         servers: {"type": "boolean", "description": "Any server may also call this route."}
     RoutePlace:
