@@ -32,8 +32,8 @@ OLD_S = 0.8  # after which an unused connection is old
 PIDFD_GETFD, SYN_SENT = 438, "02"
 # Responds with its key, $PORT, the client's port and the number of requests that it has executed.
 # Its arguments are its server class, its host, its port, and optionally what it does instead with a
-# request that arrives after 0.65 s: "close" the connection, or "read" the request first, which for a
-# POST counts as executing it. Its keep-alive timeout thus coincides with every such request.
+# request that arrives after 0.65 s: "close" the connection, or "read" the request first, which for
+# a POST counts as executing it. Its keep-alive timeout thus coincides with every such request.
 PROGRAM = """
 import http.server, itertools, os, select, socket, sys, time
 kind, host, port, *late = sys.argv[1:]
