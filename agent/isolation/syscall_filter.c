@@ -151,10 +151,12 @@ static bool add_argument_rules(scmp_filter_ctx filter)
         /* A user namespace would open much of the kernel, and is needed for any other one. */
         RULE(clone, EPERM, BITS_ARE(CLONE_FLAGS, CLONE_NEWUSER, CLONE_NEWUSER)),
         RULE(unshare, EPERM, BITS_ARE(0, CLONE_NEWUSER, CLONE_NEWUSER)),
-        /* Huge pages are a pool of the whole machine. Programs fall back to ordinary pages. */
+        /* Huge pages are a pool of the whole machine. Programs fall back to ordinary pages.
+         * Chromium sets all flags of memfd_create to see whether that exists, and requires EINVAL.
+         */
         RULE(mmap, ENOMEM, BITS_ARE(3, MAP_HUGETLB, MAP_HUGETLB)),
         RULE(mmap2, ENOMEM, BITS_ARE(3, MAP_HUGETLB, MAP_HUGETLB)),
-        RULE(memfd_create, ENOMEM, BITS_ARE(1, MFD_HUGETLB, MFD_HUGETLB)),
+        RULE(memfd_create, EINVAL, BITS_ARE(1, MFD_HUGETLB, MFD_HUGETLB)),
         /* Some families, such as AF_VSOCK, ignore network namespaces. */
         RULE(socket, EAFNOSUPPORT, ABOVE(0, AF_NETLINK)),
         RULE(socketpair, EAFNOSUPPORT, ABOVE(0, AF_UNIX)),

@@ -157,9 +157,12 @@ static bool add_path_if_unseen(struct plan *plan, const char *path)
 
 /* ---------------------------------------------------------------- the program */
 
-/* Other keys have their directories next to those of this one. */
-static bool holds_declared_directory(const struct plan *plan, const char *tree)
+/* Whether it has brood's own files, or this key's directories, beside which other keys have theirs.
+ */
+static bool holds_files_of_others(const struct plan *plan, const char *tree)
 {
+    EACH_REPEATED (const char, path, plan->context->request->sandbox, hidden)
+        if (g_str_equal(path, tree)) return true;
     EACH_REPEATED (const Brood__Directory, directory, plan->context->spec, directories) {
         g_autofree char *path = directory_path(plan->context, directory);
         if (sandbox_path_is_within(path, tree)) return true;
@@ -171,7 +174,7 @@ static bool holds_declared_directory(const struct plan *plan, const char *tree)
 static bool add_program_tree(struct plan *plan, const char *real, bool is_directory)
 {
     g_autofree char *tree = sandbox_program_tree(real, is_directory);
-    const char *path = holds_declared_directory(plan, tree) && !is_directory ? real : tree;
+    const char *path = holds_files_of_others(plan, tree) && !is_directory ? real : tree;
     if (is_shown(plan, path) || sandbox_path_is_reserved(plan->context->spec, path)) return true;
     return add_tree(plan, path, path, READ_ONLY) || errno == ELOOP; /* a link is added already */
 }

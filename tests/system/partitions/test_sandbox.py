@@ -80,6 +80,11 @@ def test_a_key_does_not_see_brood_or_other_keys_in_a_tree_that_it_is_given(clust
     assert "alice" not in shell(cluster, "files/mallory", "ls -a $STATE_DIRECTORY/..")
     assert shell(cluster, "files/mallory", f"ls -A {cluster.home('n1')}") == ""
 
+    hook = {"command": ["true", f"{cluster.home('n1')}/agent.conf"]}
+    deploy(cluster, tenants.FILE_SERVER, hooks={"before_start": [hook]})
+    assert serves(cluster, "mallory")
+    assert shell(cluster, "files/mallory", f"ls -A {cluster.home('n1')}") == "agent.conf"
+
 
 def test_a_link_of_a_key_shows_it_nothing(cluster):
     write("/var/lib/private/diary", "")
@@ -174,3 +179,14 @@ def test_a_key_sees_what_the_node_has_mounted_since_the_first_start(cluster):
 
     wait_until("a new key sees it", a_new_key_sees_it)
     assert "/etc/passwd" not in pathlib.Path("/proc/self/mountinfo").read_text()
+
+
+@pytest.mark.needs("chromium")
+def test_chromium_runs_in_a_key(cluster):
+    call("umount", "--lazy", "/etc")  # it needs its own settings and the fonts
+    go_public(cluster)
+    script = (
+        "echo '<script>document.write(6 * 7)</script>' >page.html; chromium --headless --no-sandbox"
+        " --disable-gpu --disable-background-networking --dump-dom file:///data/page.html"
+    )
+    assert "42" in shell(cluster, "files/alice", script)

@@ -123,7 +123,7 @@ def test_isolated_children_have_the_same_port_and_none_on_the_node(cluster):
 
 
 @pytest.mark.root
-@pytest.mark.cluster(kind=Cluster, servers=1, agents=0, installed=True)
+@pytest.mark.cluster(servers=1, agents=0, installed=True)
 def test_an_agent_without_root_serves_keys_that_each_have_their_own_home(cluster):
     with node_in(cluster, "setpriv --reuid=1 --regid=1 --clear-groups".split()):
         script = "echo $BROOD_KEY >>~/notes; exec /usr/bin/python3 -m http.server $PORT"
