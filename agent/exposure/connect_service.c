@@ -3,6 +3,7 @@
 #include "lib/base/each.h"
 #include "lib/base/files/descriptor_passing.h"
 #include "lib/base/handles.h"
+#include "lib/base/proc/socket_owner.h"
 #include "lib/httpd/connect_protocol.h"
 #include <errno.h>
 #include <linux/filter.h>
@@ -87,6 +88,7 @@ static int try_address(struct attempt *attempt, const struct connect_target *tar
                               ? child_network_socket(target->runner, family)
                               : socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
         if (attempt->socket < 0) return errno == ESRCH ? ESTALE : errno;
+        socket_disown(attempt->socket); /* its holder could connect it to the proxy */
         if (target->runner >= 0 && !tie_to_port(attempt->socket, target->port)) return errno;
         if (connect(attempt->socket, &address.any, sizeof address) == 0) return 0;
         if (errno != EINPROGRESS) return errno;

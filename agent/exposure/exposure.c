@@ -143,9 +143,13 @@ static void follow_process(struct exposed_ports *exposure, struct watched_child 
     if (fence == child->fence) return;
     close_process(child);
     if (fence == 0) return;
-    const Brood__ChildSpec *spec = manager_assignment(manager, child->name)->spec;
+    const Brood__Assignment *assignment = manager_assignment(manager, child->name);
+    const Brood__ChildSpec *spec = assignment->spec;
+    /* A request to stop may carry the spec of the next process. */
+    bool is_private = assignment->want == BROOD__ASSIGNMENT__WANT__UP
+                          ? spec_has_private_network(spec)
+                          : status->runner != NULL && child_network_is_private(status->pid);
     /* A readiness check of the port says so too, but the spec may have another kind. */
-    bool is_private = spec_has_private_network(spec);
     if (!is_private && exposure->options.leaves_port_open(spec, exposure->options.data) &&
         listener_is_remote(port)) {
         g_warning("refusing requests name=%s: the exposed port is open to the network; listen only "

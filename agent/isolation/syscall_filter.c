@@ -37,6 +37,7 @@
 /* The type and number of an ioctl(2) request, without its size. */
 #define IOCTL_IS(type, number) BITS_ARE(1, UINT16_MAX, _IO(type, number))
 
+#define BINARY_TREE 2
 #define NUMBERS 1024 /* above those of all calls */
 
 struct rule {
@@ -151,6 +152,9 @@ static bool add_argument_rules(scmp_filter_ctx filter)
         /* A user namespace would open much of the kernel, and is needed for any other one. */
         RULE(clone, EPERM, BITS_ARE(CLONE_FLAGS, CLONE_NEWUSER, CLONE_NEWUSER)),
         RULE(unshare, EPERM, BITS_ARE(0, CLONE_NEWUSER, CLONE_NEWUSER)),
+        /* Its own listener could let the calls continue that are meant for the runner's. */
+        RULE(seccomp, EINVAL,
+             BITS_ARE(1, SECCOMP_FILTER_FLAG_NEW_LISTENER, SECCOMP_FILTER_FLAG_NEW_LISTENER)),
         /* Huge pages are a pool of the whole machine. Programs fall back to ordinary pages.
          * Chromium sets all flags of memfd_create to see whether that exists, and requires EINVAL.
          */
@@ -190,6 +194,7 @@ static bool add_rules(scmp_filter_ctx filter)
 {
     if (seccomp_attr_set(filter, SCMP_FLTATR_ACT_BADARCH, SCMP_ACT_ERRNO(ENOSYS)) != 0)
         return false;
+    seccomp_attr_set(filter, SCMP_FLTATR_CTL_OPTIMIZE, BINARY_TREE); /* it works without, too */
     if (!refuse_calls(filter, missing, G_N_ELEMENTS(missing), ENOSYS)) return false;
     if (!refuse_calls(filter, unsupported, G_N_ELEMENTS(unsupported), EOPNOTSUPP)) return false;
     return add_argument_rules(filter);
@@ -229,26 +234,48 @@ static void emit(GArray *program, struct sock_filter instruction)
     g_array_append_val(program, instruction);
 }
 
+/* A range of numbers, which ends where the next one begins. */
+struct range {
+    uint32_t first;
+    bool is_known;
+};
+
+/* The jump from the next instruction of `program` to the result for `range`. A call that is not
+ * known goes to the instruction `denial`, and any other to the one after it. */
+static uint8_t jump_to_result(const GArray *program, const struct range *range, guint denial)
+{
+    return (uint8_t)(denial + range->is_known - program->len - 1);
+}
+
+/* Appends a binary search among at least two ranges, which has `count` - 1 instructions. */
+static void emit_search(GArray *program, const struct range *ranges, guint count, guint denial)
+{
+    guint below = count / 2, above = count - below;
+    uint8_t if_below = below > 1 ? 0 : jump_to_result(program, ranges, denial);
+    uint8_t if_above =
+        above > 1 ? (uint8_t)(below - 1) : jump_to_result(program, ranges + below, denial);
+    emit(program, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, ranges[below].first,
+                                               if_above, if_below));
+    if (below > 1) emit_search(program, ranges, below, denial);
+    if (above > 1) emit_search(program, ranges + below, above, denial);
+}
+
 /* Appends instructions that deny a call unless it is known, and otherwise continue after their end.
- * libseccomp would test each number by itself, and every start pays for each instruction, which the
- * kernel compiles. So these look for the first boundary above the call's number, and the range
- * before that boundary decides. */
+ * libseccomp would test each number by itself. Every start pays for that, because the kernel
+ * compiles the program, and then runs it for each number to fill a cache. */
 static void emit_ranges(GArray *program, const bool is_known[static NUMBERS])
 {
+    g_autoptr(GArray) ranges = g_array_new(FALSE, FALSE, sizeof(struct range));
+    for (uint32_t number = 0; number < NUMBERS; number++)
+        if (number == 0 || is_known[number] != is_known[number - 1])
+            g_array_append_vals(ranges, &(struct range){number, is_known[number]}, 1);
+#ifdef __arm__
+    g_array_append_vals(ranges, &(struct range){0xf0000, true}, 1); /* set_tls and cacheflush */
+#endif
+    g_assert(ranges->len >= 2 && ranges->len < UINT8_MAX && !is_known[NUMBERS - 1]);
     emit(program,
          (struct sock_filter)BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)));
-    for (unsigned number = 0; number < NUMBERS; number++)
-        if (is_known[number] != (number == 0 || is_known[number - 1]))
-            emit(program, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, number, 0,
-                                                       !is_known[number]));
-#ifdef __arm__
-    /* Its private calls, such as set_tls, have much higher numbers. */
-    emit(program, (struct sock_filter)BPF_JUMP(BPF_JMP | BPF_JGE | BPF_K, 0xf0000, 1, 0));
-#endif
-    guint denial = program->len;
-    g_assert(denial < UINT8_MAX && !is_known[NUMBERS - 1]);
-    for (guint i = 1; i < denial; i++)
-        g_array_index(program, struct sock_filter, i).jf += (uint8_t)(denial - i - 1);
+    emit_search(program, (const void *)ranges->data, ranges->len, program->len + ranges->len - 1);
     emit(program, (struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF));
 }
 

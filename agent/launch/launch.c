@@ -374,7 +374,11 @@ static void list_own_directories(const struct launch *launch, Brood__SandboxRequ
     g_autofree char *above = g_path_get_dirname(launch->data_dir);
     g_autofree char *settings = g_build_filename(above, "agent.conf", NULL);
     if (access(settings, F_OK) == 0) MESSAGE_APPEND(sandbox, hidden, g_strdup(above));
-    const char *const directories[] = {BROOD_CONFDIR, launch->data_dir, launch->runtime_dir};
+    /* Either of these may be a link to another disk. */
+    g_autofree char *homes = g_build_filename(launch->data_dir, "data", NULL);
+    g_autofree char *artifacts = g_build_filename(launch->data_dir, ARTIFACTS_DIRECTORY, NULL);
+    const char *const directories[] = {BROOD_CONFDIR, launch->data_dir, launch->runtime_dir, homes,
+                                       artifacts};
     for (size_t i = 0; i < G_N_ELEMENTS(directories); i++)
         if (directories[i] != NULL) MESSAGE_APPEND(sandbox, hidden, g_strdup(directories[i]));
 }

@@ -4,10 +4,19 @@
 #include <glib.h>
 #include <sched.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 static int node_network = -1;
+
+bool child_network_is_private(pid_t runner)
+{
+    g_autofree char *path = g_strdup_printf("/proc/%d/ns/net", runner);
+    struct stat own, other;
+    return stat("/proc/thread-self/ns/net", &own) == 0 && stat(path, &other) == 0 &&
+           own.st_ino != other.st_ino;
+}
 
 int child_network_open(pid_t runner)
 {

@@ -5,6 +5,8 @@
 
 #include <sys/types.h>
 
+/* Whether that runner is in another network than this thread. */
+bool child_network_is_private(pid_t runner);
 /* Returns a pidfd of the child's runner, which the caller owns, or -1 with errno. */
 int child_network_open(pid_t runner);
 /* Moves the thread into the network of that runner. Returns false with errno, which is ESRCH if the

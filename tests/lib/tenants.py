@@ -17,13 +17,13 @@ FILE_SERVER = {
 METADATA_ADDRESS = "169.254.169.254"
 PRIVATE_ADDRESS = "172.31.0.2"
 # The numbers of system calls for which libc has no functions.
-NUMBERS = {"x86_64": (206, 248, 250), "aarch64": (0, 217, 219)}
-IO_SETUP, ADD_KEY, KEYCTL = NUMBERS.get(os.uname().machine, (0, 0, 0))
+NUMBERS = {"x86_64": (206, 248, 250, 317), "aarch64": (0, 217, 219, 277)}
+IO_SETUP, ADD_KEY, KEYCTL, SECCOMP = NUMBERS.get(os.uname().machine, (0, 0, 0, 0))
 KEYCTL_SEARCH, USER_KEYRING, CLONE_NEWUSER = 10, -4, 1 << 28
 
 
 def python(*statements):
-    imports = "import ctypes, os, socket, sys; libc = ctypes.CDLL(None)"
+    imports = "import ctypes, os, socket, sys; libc = ctypes.CDLL(None, use_errno=True)"
     return shlex.join(["/usr/bin/python3", "-Sc", "; ".join([imports, *statements])])
 
 
@@ -55,6 +55,10 @@ def attempts(victim, node, mark):
         "list a directory that all users can read": "ls /var/lib/open",
         "find brood's own files": f"stat {node['settings']}",
         "open a file for huge pages": python("os.memfd_create('pages', os.MFD_HUGETLB)"),
+        # The request has no filter, so the kernel's own answer is EFAULT.
+        "supervise its own system calls": python(
+            f"sys.exit(libc.syscall({SECCOMP}, 1, 8, None) < 0 and ctypes.get_errno() != 14)"
+        ),
         "reserve AIO slots": RESERVE_AIO_SLOT,
         "list the other keys": f"grep -q KEY-alice /proc/{pid}/cgroup",
         "read its /tmp": f"cat /tmp/victim-{mark}",

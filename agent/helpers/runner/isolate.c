@@ -66,9 +66,10 @@ bool isolation_finish(struct exec_context *context, struct start_failure *failur
 {
     if (unshare(CLONE_NEWIPC | CLONE_NEWCGROUP) != 0)
         return exec_context_fail(failure, "isolation: cannot create the namespaces");
-    /* The /sys that all children share has no network interfaces. */
+    /* The /sys that all children share has no network interfaces. A runner that has made its own
+     * has the right one already, which gives EBUSY. */
     if (!spec_has_private_network(context->spec)) {
-        if (mount("sysfs", "/sys", "sysfs", PLAIN | MS_RDONLY, NULL) != 0)
+        if (mount("sysfs", "/sys", "sysfs", PLAIN | MS_RDONLY, NULL) != 0 && errno != EBUSY)
             return exec_context_fail(failure, "isolation: cannot mount '/sys'");
     }
     if (!mount_kernel_file_systems(failure)) return false;

@@ -139,28 +139,61 @@ static bool fail_to_mount(const struct plan *plan, const char *path)
     return exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
 }
 
-/* Shows the node's file at the same path, if it exists. */
-static bool add_path(struct plan *plan, const char *path, enum kind kind)
+/* A path of the node, without links. */
+typedef struct location {
+    char *source;
+    char *path; /* where the child finds it */
+} location;
+
+static void location_clear(location *found)
 {
-    g_autofree char *real = resolve(plan, path);
-    if (real == NULL) return errno == ENOENT || fail_to_mount(plan, path);
-    if (sandbox_path_is_reserved(plan->context->spec, real)) return true;
-    return add_tree(plan, real, real, kind) || fail_to_mount(plan, path);
+    g_free(found->source);
+    g_free(found->path);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(location, location_clear)
+
+/* The two paths are the same, unless a link leads to the node's own /data or /app. Such a link
+ * would lead to the child's, so the file takes the place of the link. Returns false with errno. */
+static bool locate(struct plan *plan, const char *given, location *found)
+{
+    guint count = plan->places->len;
+    found->source = resolve(plan, given);
+    if (found->source == NULL) return false;
+    bool is_replaced = isolation_replaces_path(plan->context->spec, found->source);
+    if (is_replaced) g_array_set_size(plan->places, count);
+    found->path = is_replaced ? g_canonicalize_filename(given, "/") : g_strdup(found->source);
+    return true;
 }
 
-/* The same, read-only, unless the child sees the file anyway. */
+/* Shows the node's file, if it exists. With `if_unseen`, a file that the child sees anyway stays as
+ * it is. Returns false with errno. */
+static bool show(struct plan *plan, const char *given, enum kind kind, bool if_unseen)
+{
+    g_auto(location) found = {NULL, NULL};
+    if (!locate(plan, given, &found)) return errno == ENOENT;
+    if (sandbox_path_is_reserved(plan->context->spec, found.path)) return true;
+    if (if_unseen && is_shown(plan, found.path)) return true;
+    return add_tree(plan, found.source, found.path, kind);
+}
+
+static bool add_path(struct plan *plan, const char *path, enum kind kind)
+{
+    return show(plan, path, kind, false) || fail_to_mount(plan, path);
+}
+
 static bool add_path_if_unseen(struct plan *plan, const char *path)
 {
-    g_autofree char *real = resolve(plan, path);
-    return (real != NULL && is_shown(plan, real)) || add_path(plan, path, READ_ONLY);
+    return show(plan, path, READ_ONLY, true) || fail_to_mount(plan, path);
 }
 
 /* ---------------------------------------------------------------- the program */
 
-/* Whether it has brood's own files, or this key's directories, beside which other keys have theirs.
- */
-static bool holds_files_of_others(const struct plan *plan, const char *tree)
+/* Whether the directory has more than a program: brood's own files, or this key's directories,
+ * beside which other keys have theirs. The child also keeps its own temporary directories. */
+static bool is_too_wide(const struct plan *plan, const char *tree)
 {
+    EACH_IN (const struct own_directory, each, own_directories, G_N_ELEMENTS(own_directories))
+        if (g_str_equal(each->path, tree)) return true;
     EACH_REPEATED (const char, path, plan->context->request->sandbox, hidden)
         if (g_str_equal(path, tree)) return true;
     EACH_REPEATED (const Brood__Directory, directory, plan->context->spec, directories) {
@@ -170,31 +203,48 @@ static bool holds_files_of_others(const struct plan *plan, const char *tree)
     return false;
 }
 
-/* `real` has no links, but may be one. */
-static bool add_program_tree(struct plan *plan, const char *real, bool is_directory)
+/* Only the last part of `path` may be a link. Returns false with errno. */
+static bool add_program_tree(struct plan *plan, const char *path, bool is_directory)
 {
-    g_autofree char *tree = sandbox_program_tree(real, is_directory);
-    const char *path = holds_files_of_others(plan, tree) && !is_directory ? real : tree;
-    if (is_shown(plan, path) || sandbox_path_is_reserved(plan->context->spec, path)) return true;
-    return add_tree(plan, path, path, READ_ONLY) || errno == ELOOP; /* a link is added already */
+    g_autofree char *tree = sandbox_program_tree(path, is_directory);
+    if (!is_too_wide(plan, tree)) return show(plan, tree, READ_ONLY, true);
+    return is_directory || show(plan, path, READ_ONLY, true);
 }
 
-/* `path` is from sandbox_list_programs. If it is a link, the program has files at both ends, as
- * has the interpreter of a virtual environment. Returns false with errno. */
-static bool add_program(struct plan *plan, const char *path)
+/* Any child that is not isolated can create a file there. */
+static bool is_temporary(const char *path)
 {
-    bool is_directory = g_str_has_suffix(path, "/");
-    g_autofree char *real = resolve(plan, path);
+    EACH_IN (const struct own_directory, each, own_directories, G_N_ELEMENTS(own_directories))
+        if (each->mode == SHARED_MODE && sandbox_path_is_within(path, each->path)) return true;
+    return false;
+}
+
+/* `given` is from sandbox_list_programs. If it is a link, the program has files at both ends, as
+ * has the interpreter of a virtual environment. Returns false with errno. */
+static bool add_program(struct plan *plan, const char *given)
+{
+    bool is_directory = g_str_has_suffix(given, "/");
+    g_auto(location) file = {NULL, NULL}, parent = {NULL, NULL};
     struct stat status;
-    if (real == NULL || stat(real, &status) != 0) return errno != EACCES;
+    if (!locate(plan, given, &file) || stat(file.source, &status) != 0) return errno != EACCES;
     if (!(is_directory ? S_ISDIR(status.st_mode) : S_ISREG(status.st_mode))) return true;
-    if (!add_program_tree(plan, real, is_directory)) return false;
-    if (is_directory || g_str_equal(real, path)) return true;
-    g_autofree char *above = g_path_get_dirname(path), *name = g_path_get_basename(path);
-    g_autofree char *parent = resolve(plan, above);
-    if (parent == NULL) return false;
-    g_autofree char *link = g_build_filename(parent, name, NULL);
+    if (is_of_child(plan, &status) && is_temporary(file.source)) return true;
+    if (!add_program_tree(plan, file.path, is_directory)) return false;
+    if (is_directory || g_str_equal(file.path, given)) return true;
+    g_autofree char *above = g_path_get_dirname(given), *name = g_path_get_basename(given);
+    if (!locate(plan, above, &parent)) return false;
+    g_autofree char *link = g_build_filename(parent.path, name, NULL);
     return add_program_tree(plan, link, false);
+}
+
+/* For g_free; NULL if the file names none, or if a child may have written it. */
+static char *find_interpreter(const struct plan *plan, const char *path)
+{
+    g_autofree char *interpreter = interpreter_of_script(path);
+    struct stat status;
+    if (interpreter == NULL || interpreter[0] != '/' || stat(path, &status) != 0) return NULL;
+    if (is_of_child(plan, &status) || faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) == 0) return NULL;
+    return g_steal_pointer(&interpreter);
 }
 
 static bool add_programs(struct plan *plan)
@@ -206,8 +256,8 @@ static bool add_programs(struct plan *plan)
     EACH_POINTER (const char, path, paths) {
         if (sandbox_path_is_reserved(spec, path)) continue;
         bool is_added = add_program(plan, path);
-        g_autofree char *interpreter = is_added ? interpreter_of_script(path) : NULL;
-        if (interpreter != NULL && interpreter[0] == '/') is_added = add_program(plan, interpreter);
+        g_autofree char *interpreter = is_added ? find_interpreter(plan, path) : NULL;
+        if (interpreter != NULL) is_added = add_program(plan, interpreter);
         if (is_added) continue;
         /* Any other argument may be meant for something else than opening. */
         if (errno != EACCES || g_str_equal(path, spec->command[0]))
@@ -292,16 +342,21 @@ static bool add_paths_of_spec(struct plan *plan)
     EACH_REPEATED (const char, path, sandbox, writable)
         if (!add_path(plan, path, WRITABLE)) return false;
     for (const char *const *path = sandbox_software_paths; *path != NULL; path++)
-        if (access(*path, F_OK) == 0 && !add_path_if_unseen(plan, *path)) return false;
+        if (!show(plan, *path, READ_ONLY, true) && errno != EACCES)
+            return fail_to_mount(plan, *path);
     return add_programs(plan);
 }
 
 /* Covers a directory that the child would see as part of a larger tree. */
 static void cover(struct plan *plan, const char *path, mode_t mode)
 {
-    g_autofree char *real = realpath(path, NULL);
-    if (real == NULL || !is_shown(plan, real)) return;
-    struct place place = {g_strdup(real), EMPTY, .tree = -1, .mode = mode};
+    guint count = plan->places->len;
+    g_auto(location) found = {NULL, NULL};
+    bool exists = locate(plan, path, &found);
+    g_array_set_size(plan->places, count); /* the child needs no link to it */
+    if (!exists || sandbox_path_is_reserved(plan->context->spec, found.path)) return;
+    if (!is_shown(plan, found.path)) return;
+    struct place place = {g_steal_pointer(&found.path), EMPTY, .tree = -1, .mode = mode};
     g_array_append_val(plan->places, place);
 }
 
@@ -313,12 +368,12 @@ static bool make_plan(struct plan *plan)
     bool is_added = add_paths_of_spec(plan);
     file_user_select(request, false);
     if (!is_added) return false;
-    /* Only a token with the root right can name these. */
-    EACH_REPEATED (const char, file, request->spec, env_files)
-        if (!add_path_if_unseen(plan, file + (file[0] == '-'))) return false;
     EACH_REPEATED (const char, path, request->sandbox, hidden)
         cover(plan, path, 0755);
     cover(plan, "/var/tmp", SHARED_MODE);
+    /* Only a token with the root right can name these. */
+    EACH_REPEATED (const char, file, request->spec, env_files)
+        if (!add_path_if_unseen(plan, file + (file[0] == '-'))) return false;
     g_array_sort(plan->places, compare_places);
     return true;
 }

@@ -93,17 +93,17 @@ static bool check_key_directories(const Brood__ChildSpec *spec, const struct jso
     return true;
 }
 
+/* A path may begin with "-", as an optional one of `env_files` does. */
 static bool check_listed_paths(const Brood__ChildSpec *spec, const char *field, char *const *paths,
                                size_t count, const struct json_path *at, struct fault *fault)
 {
-    struct json_path sandbox = json_path_key(at, "sandbox");
-    struct json_path list = json_path_key(&sandbox, field);
+    struct json_path list = json_path_key(at, field);
     for (size_t i = 0; i < count; i++) {
-        if (!isolation_replaces_path(spec, paths[i])) continue;
+        if (!isolation_replaces_path(spec, paths[i] + (paths[i][0] == '-'))) continue;
         struct json_path item = json_path_index(&list, i);
         return json_path_refuse(&item, fault,
                                 "an isolated child has its own files at this path, and cannot see "
-                                "the node's; mount those at another path of the node");
+                                "the node's; name them by a link or a mount elsewhere on the node");
     }
     return true;
 }
@@ -118,9 +118,14 @@ bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
                                     "a disk limit requires 'isolation'");
     }
     const Brood__Sandbox *sandbox = spec_sandbox(spec);
-    if (!check_listed_paths(spec, "read_only", sandbox->read_only, sandbox->n_read_only, at, fault))
+    struct json_path in_sandbox = json_path_key(at, "sandbox");
+    if (!check_listed_paths(spec, "read_only", sandbox->read_only, sandbox->n_read_only,
+                            &in_sandbox, fault))
         return false;
-    if (!check_listed_paths(spec, "writable", sandbox->writable, sandbox->n_writable, at, fault))
+    if (!check_listed_paths(spec, "writable", sandbox->writable, sandbox->n_writable, &in_sandbox,
+                            fault))
+        return false;
+    if (!check_listed_paths(spec, "env_files", spec->env_files, spec->n_env_files, at, fault))
         return false;
     if (!is_on_demand) return true;
     if (spec->user != NULL || spec->user_of != NULL)

@@ -99,6 +99,29 @@ def test_a_link_of_a_key_shows_it_nothing(cluster):
         assert attempt(cluster, f"files/{key}", "ls /var/lib/open/bin/diary").returncode != 0
 
 
+def test_a_file_that_a_key_can_write_names_no_interpreter(cluster):
+    write("/var/lib/private/diary", "")
+    write("/var/lib/open/notes", "#!/var/lib/private/diary\n", 0o666)
+    hooks = {"before_start": [{"command": ["true", "/var/lib/open/notes"]}]}
+    go_public(cluster, hooks=hooks, sandbox={"writable": ["/var/lib/open"]})
+    assert shell(cluster, "files/mallory", "ls /var/lib") == "open"
+
+
+def test_a_working_directory_replaces_no_directory_of_a_key(cluster):
+    go_public(cluster, cwd="/tmp")
+    assert shell(cluster, "files/alice", "touch mine; ls -A") == "mine"
+    directories = [{"type": "state", "path": "notes/${BROOD_NAME}"}]
+    deploy(cluster, tenants.FILE_SERVER, cwd="/var/lib/notes", directories=directories)
+    assert serves(cluster, "alice") and serves(cluster, "mallory")
+    assert "alice" not in shell(cluster, "files/mallory", "ls -a")
+
+
+def test_a_key_with_the_nodes_network_sees_its_interfaces(cluster):
+    go_public(cluster, isolation={"network": "host"})
+    for key in ("alice", "mallory"):
+        assert "lo" in shell(cluster, f"files/{key}", "ls /sys/class/net").split()
+
+
 def test_paths_do_not_change_with_the_key_the_node_or_the_release(cluster):
     hook = {"command": ["/bin/sh", "-c", 'cp "$SETTINGS" ${BROOD_DATA_DIR}/copy']}
     fields = {
