@@ -10,11 +10,12 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 struct outbound_file {
     char *path;        /* NULL: the node isolates no child */
     GString *networks; /* their lines; NULL until parameters have arrived */
-    char *written;     /* NULL: unknown */
+    char *written;     /* NULL: unknown, or there is no file */
     bool is_failing;
 };
 
@@ -60,6 +61,12 @@ static bool publish(const char *path, const char *text, GError **error)
     return true;
 }
 
+/* Whether the file closes at least the current networks. */
+static bool has_networks(const struct outbound_file *file)
+{
+    return g_str_has_prefix(file->written != NULL ? file->written : "", file->networks->str);
+}
+
 void outbound_file_update(struct outbound_file *file, const Brood__LeaseParameters *parameters,
                           char *const *urls)
 {
@@ -74,9 +81,15 @@ void outbound_file_update(struct outbound_file *file, const Brood__LeaseParamete
     g_autofree char *text = render(file, urls);
     if (g_strcmp0(text, file->written) == 0) return;
     g_autoptr(GError) error = NULL;
-    g_clear_pointer(&file->written, g_free);
-    if (publish(file->path, text, &error)) file->written = g_steal_pointer(&text);
-    else if (!file->is_failing)
+    if (publish(file->path, text, &error)) {
+        g_free(file->written);
+        file->written = g_steal_pointer(&text);
+    } else if (!has_networks(file)) {
+        /* The operator is told that the node has them. Without the file, no packet passes. */
+        unlink(file->path);
+        g_clear_pointer(&file->written, g_free);
+    }
+    if (error != NULL && !file->is_failing)
         g_warning("cannot update the network rules of isolated children, will retry: %s",
                   error->message);
     file->is_failing = error != NULL;

@@ -84,6 +84,7 @@ static void refresh_rules(struct gateway *gateway)
     const char *text = read_file(AT_FDCWD, "/etc/resolv.conf");
     if (text != NULL) gateway->name_servers = resolv_conf_name_servers(text);
     text = read_file(gateway->directory, OUTBOUND_FILE);
+    if (text == NULL && errno == ENOENT) g_clear_pointer(&gateway->rules, outbound_rules_free);
     if (text == NULL) return;
     outbound_rules_free(gateway->rules);
     gateway->rules =

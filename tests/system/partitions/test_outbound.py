@@ -198,6 +198,17 @@ def test_only_the_operator_closes_a_public_address(cluster):
         assert reaches(cluster, INTERNET, 5001)
         assert cluster.child("files/alice")["pid"] == pid
 
+        # The node cannot write the list, so it must not go on with the old one.
+        draft = cluster.home("n1") / "agent/outbound.draft"
+        (draft / "obstacle").mkdir(parents=True)
+        run(cluster, "cluster", "set", "--node-networks", INTERNET)
+        script = tenants.python(f"socket.create_connection(('{INTERNET}', 5001), 1)")
+        assert attempt(cluster, "files/alice", script).returncode != 0
+        run(cluster, "cluster", "set", "--node-networks", "")
+        (draft / "obstacle").rmdir()
+        draft.rmdir()
+        wait_until("it connects", lambda: attempt(cluster, "files/alice", script).returncode == 0)
+
 
 @pytest.mark.cluster(kind=TenantMachines, servers=2, agents=1, lease_ms=None)
 def test_a_child_with_api_reaches_exactly_the_current_servers(cluster):
