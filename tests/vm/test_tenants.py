@@ -82,6 +82,25 @@ def test_a_tenant_is_refused_each_row_of_the_security_guide(cluster, fields):
 
 
 @pytest.mark.timeout(1800)
+def test_a_child_needs_a_right_to_use_the_proxy_and_the_proxy_can_only_visit(cluster):
+    def status_for(child, *request):
+        curl = ["curl", "-sk", "-o", "/dev/null", "-w", "%{http_code}"]
+        script = " ".join([*map(shlex.quote, curl), *request])
+        return cluster.run(
+            "exec", "--no-stdin", child, "--", "sh", "-c", script, timeout=300
+        ).stdout
+
+    go_public(cluster, tenants.FILE_SERVER)
+    cluster.deploy(name="job", command=["sleep", "infinity"])
+    cluster.deploy(name="front", command=["sleep", "infinity"], api={"visit": "all"})
+    visit = "-H 'Host: alice--files.apps.test'", f"127.0.0.1:{PROXY_PORT}"
+    assert (status_for("job", *visit), status_for("front", *visit)) == ("403", "200")
+    call = '-H "Authorization: Bearer $(cat $BROOD_TOKEN_FILE)"', "--json {}"
+    url = '"$(head -n 1 $BROOD_ADDR_FILE)/v1/names/job/call"'
+    assert status_for("proxy-guest", *call, url) == "403"
+
+
+@pytest.mark.timeout(1800)
 def test_a_tenant_exhausts_each_limit_in_turn(cluster):
     go_public(cluster, tenants.FILE_SERVER)
     alice = cluster.child("files/alice")
