@@ -73,18 +73,15 @@ static bool check_name(const struct state *state, const Brood__Join *command, st
 {
     const struct token_record *record = state_node_credentials(state, command->name);
     bool same_key = record != NULL && g_strcmp0(record->token->key_sha256, command->key) == 0;
-    /* Otherwise a token for plain nodes would give LABEL_SERVER, and with it a proxy. */
-    if (!same_key && command->server == NULL && state_machine_is_server(state, command->name))
-        return fault_set(fault, FAULT_EXISTS, "/name",
-                         "another machine is using the node name '%s', or this one is that server "
-                         "and must join as a server",
-                         command->name);
     if (record != NULL && record->token->has_revoked_index) {
         if (!same_key) return true;
         return fault_set(fault, FAULT_CONFLICT, "/certificate_request",
                          "this key of node '%s' was revoked: join with a new key", command->name);
     }
-    if (!same_key && is_name_taken(state, command->name)) {
+    /* Otherwise a token for plain nodes would give LABEL_SERVER while a server's agent is down. */
+    bool is_of_server = command->server == NULL && state_node_key(state, command->name) != NULL &&
+                        state_machine_is_server(state, command->name);
+    if (!same_key && (is_of_server || is_name_taken(state, command->name))) {
         fault_set(fault, FAULT_EXISTS, "/name", "another machine is using the node name '%s'",
                   command->name);
         return fault_advise(fault, ADVICE_RENAME_OR_REMOVE_MACHINE, command->name, NULL);

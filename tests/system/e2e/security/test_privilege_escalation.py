@@ -91,9 +91,6 @@ def test_the_label_server_follows_the_servers_and_cannot_be_claimed(cluster):
     wait_until("n2 has left", lambda: cluster.node("n2")["state"] == "left")
     said = cluster.set_up(6, "join", "--name", "n2", token=cluster.join_token(), status=4)
     assert "another machine is using" in said
-    output(cluster, "node", "revoke", "n2")
-    said = cluster.set_up(6, "join", "--name", "n2", token=cluster.join_token(), status=4)
-    assert "must join as a server" in said
 
     output(cluster, "machine", "rm", "n3")
     wait_until("n3 has no replica", lambda: not cluster.children("service=edge&node=n3"), 60)

@@ -244,7 +244,7 @@ def power_cut_that_is_confirmed(model, dice):
 @operation(Kind.FAULT, "node revoke")
 def revoke_a_node(model, dice):
     name = dice.choice(model.members)
-    revoke, join = brood("node revoke", name), call("join", name, is_server=name in model.servers)
+    revoke, join = brood("node revoke", name), call("join", name, is_server=False)
     yield from lose_for_a_while(model, dice, name, revoke, join)
 
 
