@@ -29,7 +29,8 @@ NOT_REPLACED = {"secrets", "by"}
 
 
 def own_labels(node):
-    return {key: value for key, value in node["labels"].items() if key not in ("arch", "os")}
+    automatic = "arch", "os", "server"
+    return {key: value for key, value in node["labels"].items() if key not in automatic}
 
 
 def settings(cluster, path, names):
