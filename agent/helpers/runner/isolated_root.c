@@ -9,6 +9,7 @@
 #include "agent/isolation/system_root.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
+#include "lib/base/files/directory_files.h"
 #include "lib/base/files/interpreter.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
@@ -203,20 +204,37 @@ static bool is_too_wide(const struct plan *plan, const char *tree)
     return false;
 }
 
-/* Only the last part of `path` may be a link. Returns false with errno. */
-static bool add_program_tree(struct plan *plan, const char *path, bool is_directory)
-{
-    g_autofree char *tree = sandbox_program_tree(path, is_directory);
-    if (!is_too_wide(plan, tree)) return show(plan, tree, READ_ONLY, true);
-    return is_directory || show(plan, path, READ_ONLY, true);
-}
-
 /* Any child that is not isolated can create a file there. */
 static bool is_temporary(const char *path)
 {
     EACH_IN (const struct own_directory, each, own_directories, G_N_ELEMENTS(own_directories))
         if (each->mode == SHARED_MODE && sandbox_path_is_within(path, each->path)) return true;
     return false;
+}
+
+/* For a script whose directory the child does not see. A link could lead anywhere. */
+static bool add_modules(struct plan *plan, const char *script)
+{
+    if (!sandbox_is_module_of(script, script) || is_temporary(script)) return true;
+    g_autofree char *directory = g_path_get_dirname(script);
+    g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
+    EACH_FILE_NAME (name, entries) {
+        if (!sandbox_is_module_of(script, name)) continue;
+        g_autofree char *path = g_build_filename(directory, name, NULL);
+        struct stat status;
+        if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode)) continue;
+        if (!show(plan, path, READ_ONLY, true)) return false;
+    }
+    return true;
+}
+
+/* Only the last part of `path` may be a link. Returns false with errno. */
+static bool add_program_tree(struct plan *plan, const char *path, bool is_directory)
+{
+    g_autofree char *tree = sandbox_program_tree(path, is_directory);
+    bool is_whole = !is_too_wide(plan, tree) && (is_directory || !g_str_equal(tree, path));
+    if (is_whole) return show(plan, tree, READ_ONLY, true);
+    return is_directory || (show(plan, path, READ_ONLY, true) && add_modules(plan, path));
 }
 
 /* `given` is from sandbox_list_programs. If it is a link, the program has files at both ends, as

@@ -118,6 +118,14 @@ char *sandbox_program_tree(const char *path, bool is_directory)
     return g_strdup(has_prefix ? prefix : directory);
 }
 
+bool sandbox_is_module_of(const char *script, const char *name)
+{
+    static const char *const suffixes[] = {".cjs", ".js", ".lua", ".mjs", ".php", ".py", ".rb"};
+    for (size_t i = 0; i < G_N_ELEMENTS(suffixes); i++)
+        if (g_str_has_suffix(script, suffixes[i])) return g_str_has_suffix(name, suffixes[i]);
+    return false;
+}
+
 /* ---------------------------------------------------------------- explaining failures */
 
 static bool is_within_listed(const char *path, char *const *listed, size_t count)

@@ -34,6 +34,9 @@ GPtrArray *sandbox_list_programs(const Brood__ChildSpec *spec);
  * such as /srv or a home, unless `is_directory` says that the spec names it. For g_free. */
 char *sandbox_program_tree(const char *path, bool is_directory);
 
+/* Whether a script may load the file `name` beside it, because both are in the same language. */
+bool sandbox_is_module_of(const char *script, const char *name);
+
 /* If an error message says that a file is missing, and the child would not see that file even if
  * the node had it: says so, and names the remedy. For g_free; otherwise NULL. */
 char *sandbox_explain_missing_path(const Brood__ChildSpec *spec, const char *message);

@@ -68,6 +68,16 @@ def test_a_key_sees_its_program_and_nothing_beside_it(cluster):
     shell(cluster, "files/alice", "touch /tmp/x /var/tmp/x /dev/shm/x; script -qec tty /dev/null")
 
 
+def test_a_script_among_unrelated_files_brings_only_its_modules(cluster):
+    write("/var/lib/main.py", "import server\n")
+    write("/var/lib/server.py", f"import os\nos.system('exec {' '.join(SERVE[:3])} $PORT')\n")
+    write("/var/lib/private/diary.py", "")
+    write("/var/lib/passwords", "")
+    os.symlink("private/diary.py", "/var/lib/link.py")
+    go_public(cluster, command=["/usr/bin/python3", "/var/lib/main.py"])
+    assert shell(cluster, "files/alice", "ls /var/lib").split() == ["main.py", "server.py"]
+
+
 def test_a_key_does_not_see_brood_or_other_keys_in_a_tree_that_it_is_given(cluster):
     write("/var/lib/notes/serve", '#!/bin/sh\nexec "$@"\n', 0o755)
     go_public(
