@@ -53,6 +53,16 @@ static bool is_literal_path(const char *text)
     return text != NULL && text[0] == '/' && strchr(text, '$') == NULL;
 }
 
+/* Any other path in a shell's script is more likely to be data than part of the program. */
+static void add_scripts(GPtrArray *paths, const char *text)
+{
+    g_auto(GStrv) words = g_strsplit_set(text, PATH_DELIMITERS "\n&|", -1);
+    for (char **word = words; *word != NULL; word++)
+        if (is_literal_path(*word) &&
+            (sandbox_is_module_of(*word, *word) || g_str_has_suffix(*word, ".sh")))
+            g_ptr_array_add(paths, g_strdup(*word));
+}
+
 static void add_files(GPtrArray *paths, char *const *arguments, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
@@ -60,6 +70,7 @@ static void add_files(GPtrArray *paths, char *const *arguments, size_t count)
         const char *value = equals != NULL ? equals + 1 : arguments[i];
         if (is_literal_path(value) && !g_str_has_suffix(value, "/"))
             g_ptr_array_add(paths, g_strdup(value));
+        if (i > 0 && g_str_equal(arguments[i - 1], "-c")) add_scripts(paths, arguments[i]);
     }
 }
 

@@ -24,9 +24,9 @@ bool sandbox_path_is_system(const char *path);
 bool sandbox_path_is_reserved(const Brood__ChildSpec *spec, const char *path);
 
 /* The paths by which the spec names its program: the absolute paths among the arguments of all its
- * commands, its working directory, and the directories of its PATH. Each directory ends with a
- * slash. A path with a variable is left out, because a visitor may choose the value. For
- * g_ptr_array_unref. */
+ * commands, the scripts that those of a shell run, its working directory, and the directories of
+ * its PATH. Each directory ends with a slash. A path with a variable is left out, because a visitor
+ * may choose the value. For g_ptr_array_unref. */
 GPtrArray *sandbox_list_programs(const Brood__ChildSpec *spec);
 
 /* The tree that belongs to one of those paths, which has been made canonical: usually the file's

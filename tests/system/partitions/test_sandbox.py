@@ -74,7 +74,9 @@ def test_a_script_among_unrelated_files_brings_only_its_modules(cluster):
     write("/var/lib/private/diary.py", "")
     write("/var/lib/passwords", "")
     os.symlink("private/diary.py", "/var/lib/link.py")
-    go_public(cluster, command=["/usr/bin/python3", "/var/lib/main.py"])
+    go_public(
+        cluster, command=["sh", "-c", "ls /var/lib/passwords; /usr/bin/python3 /var/lib/main.py"]
+    )
     assert shell(cluster, "files/alice", "ls /var/lib").split() == ["main.py", "server.py"]
 
 
