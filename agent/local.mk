@@ -35,7 +35,6 @@ agent_libagent_a_SOURCES = \
 	agent/isolation/network_namespace.c agent/isolation/network_namespace.h \
 	agent/isolation/prepared_namespaces.c agent/isolation/prepared_namespaces.h \
 	agent/isolation/system_root.c agent/isolation/system_root.h \
-	agent/isolation/decide/sandbox_paths.c agent/isolation/decide/sandbox_paths.h \
 	agent/isolation/syscall_filter.c agent/isolation/syscall_filter.h \
 	agent/isolation/decide/gateway_program.h \
 	agent/isolation/decide/outbound_rules.c agent/isolation/decide/outbound_rules.h \

@@ -1,8 +1,8 @@
 #include "agent/isolation/system_root.h"
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/isolation/mount_tree.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>

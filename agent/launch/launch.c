@@ -1,5 +1,4 @@
 #include "agent/launch/launch.h"
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/isolation/prepared_namespaces.h"
 #include "agent/launch/api_files.h"
 #include "agent/launch/decide/environment.h"
@@ -18,6 +17,7 @@
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/isolation.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/signals.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"

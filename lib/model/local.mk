@@ -68,6 +68,7 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/field_rules.c lib/model/spec/field_rules.h \
 	lib/model/spec/parameters.c lib/model/spec/parameters.h \
 	lib/model/spec/pattern.c lib/model/spec/pattern.h \
+	lib/model/spec/sandbox_paths.c lib/model/spec/sandbox_paths.h \
 	lib/model/spec/signals.c lib/model/spec/signals.h \
 	lib/model/spec/spec.c lib/model/spec/spec.h \
 	lib/model/spec/line_diff.c lib/model/spec/line_diff.h \

@@ -3,9 +3,9 @@
 #ifndef BROOD_AGENT_HELPERS_RUNNER_EXEC_CONTEXT_H
 #define BROOD_AGENT_HELPERS_RUNNER_EXEC_CONTEXT_H
 
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/life/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include <glib.h>
 #include <sys/resource.h>
 

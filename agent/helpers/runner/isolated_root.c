@@ -3,7 +3,6 @@
  * and the paths that its spec lists (docs/design/isolation.md#files). */
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/runner/file_user.h"
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/isolation/mount_tree.h"
 #include "agent/isolation/prepared_namespaces.h"
 #include "agent/isolation/system_root.h"
@@ -13,13 +12,15 @@
 #include "lib/base/files/interpreter.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/stat.h>
 
-#define LINKS_MAX 40 /* in one path, as in the kernel */
+#define LINKS_MAX 40    /* in one path, as in the kernel */
+#define MODULES_MAX 100 /* beside one script; each is a mount */
 #define SHARED_MODE 01777
 
 /* If a path has two of these, the later one wins. */
@@ -38,6 +39,8 @@ struct plan {
     const struct exec_context *context;
     struct start_failure *failure;
     GArray *places; /* struct place */
+    /* A path of the spec → the node's file, where that is in the node's own /data or /app. */
+    GHashTable *displaced;
 };
 
 static const struct own_directory {
@@ -94,17 +97,22 @@ static bool is_of_child(const struct plan *plan, const struct stat *status)
 }
 
 /* Like realpath(3), but adds the links that it follows to the plan, so that the path works in the
- * sandbox too. For g_free; NULL with errno. */
+ * sandbox too. For g_free; NULL with errno, which is ELOOP if a child has blocked the way. */
 static char *resolve(struct plan *plan, const char *path)
 {
     g_autofree char *done = g_strdup("/"), *text = g_strdup(path);
     const char *rest = text;
+    bool is_below_child = false;
     for (unsigned links = 0; *(rest += strspn(rest, "/")) != '\0';) {
         g_autofree char *name = g_strndup(rest, strcspn(rest, "/"));
         g_autofree char *next = g_canonicalize_filename(name, done);
         rest += strlen(name);
         struct stat status;
-        if (lstat(next, &status) != 0) return NULL;
+        if (lstat(next, &status) != 0) {
+            if (is_below_child && errno != ENOENT) errno = ELOOP;
+            return NULL;
+        }
+        is_below_child = is_of_child(plan, &status);
         if (!S_ISLNK(status.st_mode)) {
             g_free(done);
             done = g_steal_pointer(&next);
@@ -135,9 +143,24 @@ static bool add_tree(struct plan *plan, const char *source, const char *path, en
     return true;
 }
 
+static void note_if_displaced(struct plan *plan, const char *path)
+{
+    g_autofree char *real = realpath(path, NULL);
+    if (real != NULL && isolation_replaces_path(plan->context->spec, real))
+        g_hash_table_insert(plan->displaced, g_canonicalize_filename(path, "/"),
+                            g_steal_pointer(&real));
+}
+
+#define DISPLACED_FORMAT                                                                           \
+    "'%.100s' is the node's '%.100s', where an isolated child has its own files; move it, or "     \
+    "bind-mount it elsewhere"
+
 static bool fail_to_mount(const struct plan *plan, const char *path)
 {
-    return exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
+    const char *real = g_hash_table_lookup(plan->displaced, path);
+    if (real == NULL) return exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
+    errno = ENOENT;
+    return exec_context_fail(plan->failure, "sandbox: " DISPLACED_FORMAT, path, real);
 }
 
 /* A path of the node, without links. */
@@ -182,6 +205,16 @@ static bool add_path(struct plan *plan, const char *path, enum kind kind)
     return show(plan, path, kind, false) || fail_to_mount(plan, path);
 }
 
+/* In a directory that keys share, one of them could otherwise stop all others from starting. */
+static bool add_listed_path(struct plan *plan, const char *path, enum kind kind)
+{
+    note_if_displaced(plan, path);
+    if (show(plan, path, kind, false)) return true;
+    if (errno != ELOOP) return fail_to_mount(plan, path);
+    exec_context_log("the sandbox omits '%s', because a child's link or file is in the way", path);
+    return true;
+}
+
 static bool add_path_if_unseen(struct plan *plan, const char *path)
 {
     return show(plan, path, READ_ONLY, true) || fail_to_mount(plan, path);
@@ -218,13 +251,21 @@ static bool add_modules(struct plan *plan, const char *script)
     if (!sandbox_is_module_of(script, script) || is_temporary(script)) return true;
     g_autofree char *directory = g_path_get_dirname(script);
     g_autoptr(GDir) entries = g_dir_open(directory, 0, NULL);
+    g_autoptr(GPtrArray) modules = g_ptr_array_new_with_free_func(g_free);
     EACH_FILE_NAME (name, entries) {
         if (!sandbox_is_module_of(script, name)) continue;
         g_autofree char *path = g_build_filename(directory, name, NULL);
         struct stat status;
         if (lstat(path, &status) != 0 || !S_ISREG(status.st_mode)) continue;
-        if (!show(plan, path, READ_ONLY, true)) return false;
+        g_ptr_array_add(modules, g_steal_pointer(&path));
+        if (modules->len <= MODULES_MAX) continue;
+        exec_context_log("the sandbox omits the modules beside '%s', because they are more than "
+                         "%d; give the program a directory of its own",
+                         script, MODULES_MAX);
+        return true;
     }
+    EACH_POINTER (const char, path, modules)
+        if (!show(plan, path, READ_ONLY, true)) return false;
     return true;
 }
 
@@ -272,6 +313,7 @@ static bool add_programs(struct plan *plan)
     const char *brood = plan->context->request->sandbox->brood_program;
     if (brood != NULL) g_ptr_array_add(paths, g_strdup(brood));
     EACH_POINTER (const char, path, paths) {
+        note_if_displaced(plan, path);
         if (sandbox_path_is_reserved(spec, path)) continue;
         bool is_added = add_program(plan, path);
         g_autofree char *interpreter = is_added ? find_interpreter(plan, path) : NULL;
@@ -356,9 +398,9 @@ static bool add_paths_of_spec(struct plan *plan)
 {
     const Brood__Sandbox *sandbox = spec_sandbox(plan->context->spec);
     EACH_REPEATED (const char, path, sandbox, read_only)
-        if (!add_path(plan, path, READ_ONLY)) return false;
+        if (!add_listed_path(plan, path, READ_ONLY)) return false;
     EACH_REPEATED (const char, path, sandbox, writable)
-        if (!add_path(plan, path, WRITABLE)) return false;
+        if (!add_listed_path(plan, path, WRITABLE)) return false;
     for (const char *const *path = sandbox_software_paths; *path != NULL; path++)
         if (!show(plan, *path, READ_ONLY, true) && errno != EACCES)
             return fail_to_mount(plan, *path);
@@ -458,14 +500,28 @@ static bool build(const struct plan *plan)
     return true;
 }
 
+/* Whether a link to such a file works depends on all that is mounted, so it is simply tried. */
+static bool check_displaced(const struct plan *plan)
+{
+    EACH_HASH_KEY (const char, path, plan->displaced) {
+        if (access(path, F_OK) == 0) continue;
+        if (g_str_equal(path, plan->context->spec->command[0])) return fail_to_mount(plan, path);
+        const char *real = g_hash_table_lookup(plan->displaced, path);
+        exec_context_log(DISPLACED_FORMAT, path, real);
+    }
+    return true;
+}
+
 bool isolated_root_enter(const struct exec_context *context, struct start_failure *failure)
 {
     g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
     g_array_set_clear_func(places, place_clear);
-    struct plan plan = {context, failure, places};
+    g_autoptr(GHashTable) displaced =
+        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    struct plan plan = {context, failure, places, displaced};
     if (!make_plan(&plan)) return false;
     mode_t mask = umask(0);
     bool is_built = build(&plan);
     umask(mask);
-    return is_built;
+    return is_built && check_displaced(&plan);
 }

@@ -2,7 +2,6 @@
  * last process. An isolated child gets that of isolated_root.c instead. */
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/runner/file_user.h"
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/isolation/mount_tree.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
@@ -10,6 +9,7 @@
 #include "lib/base/proc/proc.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>

@@ -1,7 +1,7 @@
 #include "agent/users/decide/user_report.h"
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "lib/base/each.h"
 #include "lib/model/spec/isolation.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
 #include <string.h>
 

@@ -8,6 +8,7 @@
 #include "lib/model/spec/field_rules.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/line_diff.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
 #include <string.h>
@@ -155,6 +156,8 @@ bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b)
     if (b->restart == BROOD__RESTART_POLICY__PERMANENT && spec_is_bound(a) &&
         spec_partition(b) == BROOD__PARTITION_POLICY__AUTO)
         return true;
+    /* A sandbox is built at the start. The spec of a service does not say whether it has keys. */
+    if (isolation_is_wanted(b, true) && !sandbox_has_programs(a, b)) return true;
     /* NOTIFY_SOCKET is set at the start too; a socket that is no longer needed does no harm. */
     return watchdog_ms(a) != watchdog_ms(b) || (spec_uses_notify(b) && !spec_uses_notify(a));
 }

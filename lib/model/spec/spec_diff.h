@@ -14,8 +14,8 @@ const char *spec_next_change(const Brood__ChildSpec *a, const Brood__ChildSpec *
                              unsigned *position);
 
 /* Whether a running process must be replaced when its canonical spec changes from `a` to `b`: a
- * field that spec.proto marks as RESTART or the watchdog's time differs, or it needs a notify
- * socket now. */
+ * field that spec.proto marks as RESTART or the watchdog's time differs, or it now needs a notify
+ * socket, or a program that its sandbox lacks. */
 bool spec_needs_restart(const Brood__ChildSpec *a, const Brood__ChildSpec *b);
 
 /* Whether the change affects how the child is started, checked, placed or stopped. If not, its

@@ -79,6 +79,11 @@ def test_a_script_among_unrelated_files_brings_only_its_modules(cluster):
     )
     assert shell(cluster, "files/alice", "ls /var/lib").split() == ["main.py", "server.py"]
 
+    for number in range(101):
+        write(f"/var/lib/other{number}.py", "")
+    failure_of(cluster, "crowded", command=["/usr/bin/python3", "/var/lib/main.py"])
+    assert "give the program a directory of its own" in run(cluster, "logs", "crowded")
+
 
 def test_a_key_does_not_see_brood_or_other_keys_in_a_tree_that_it_is_given(cluster):
     write("/var/lib/notes/serve", '#!/bin/sh\nexec "$@"\n', 0o755)
@@ -109,6 +114,58 @@ def test_a_link_of_a_key_shows_it_nothing(cluster):
     assert serves(cluster, "mallory") and serves(cluster, "alice")
     for key in ("alice", "mallory"):
         assert attempt(cluster, f"files/{key}", "ls /var/lib/open/bin/diary").returncode != 0
+
+
+def test_a_key_cannot_block_a_path_that_all_keys_are_given(cluster):
+    write("/var/lib/private/diary", "")
+    os.mkdir("/var/lib/open")
+    os.chmod("/var/lib/open", 0o1777)
+    listed = [f"/var/lib/open/{name}" for name in ("link", "closed/models", "file/models")]
+    go_public(cluster, sandbox={"writable": ["/var/lib/open"], "read_only": listed})
+    script = "cd /var/lib/open; ln -s /var/lib/private link; mkdir -m 0 closed; touch file"
+    shell(cluster, "files/mallory", script)
+    assert serves(cluster, "bob")
+    assert attempt(cluster, "files/bob", "ls /var/lib/open/link/diary").returncode != 0
+    assert run(cluster, "logs", "files/bob").count("the sandbox omits") == len(listed)
+
+
+def test_a_check_with_a_new_program_restarts_a_key(cluster):
+    def check(name):
+        write(f"/var/lib/{name}", "#!/bin/sh\n", 0o755)
+        return {"command": [f"/var/lib/{name}"], "interval": "100ms"}
+
+    go_public(cluster, health=check("old/check"))
+    pid = cluster.child("files/alice")["pid"]
+    deploy(cluster, tenants.FILE_SERVER, health=check("old/other"))
+    assert cluster.child("files/alice")["pid"] == pid
+    deploy(cluster, tenants.FILE_SERVER, health=check("new/check"))
+    assert serves(cluster, "alice")
+    assert shell(cluster, "files/alice", "ls /var/lib") == "new"
+
+
+@pytest.fixture
+def nodes_data():
+    """An empty /data. Only its mount point is visible outside of this test."""
+    existed = os.path.exists("/data")
+    os.makedirs("/data", exist_ok=True)
+    call("mount", "-t", "tmpfs", "-o", "mode=755", "none", "/data")
+    yield
+    call("umount", "--lazy", "/data")
+    if not existed:
+        os.rmdir("/data")
+
+
+def test_a_failure_names_a_program_that_the_childs_own_files_replace(cluster, nodes_data):
+    write("/data/notes/run", "#!/bin/sh\n", 0o755)
+    os.symlink("/data/notes", "/etc/notes")
+    for name, fields in {
+        "direct": {"command": ["/data/notes/run"]},
+        "linked": {"command": ["/etc/notes/run"]},
+        "listed": {"command": ["true"], "sandbox": {"read_only": ["/etc/notes"]}},
+    }.items():
+        assert "is the node's '/data/notes" in failure_of(cluster, name, **fields), name
+    failure_of(cluster, "script", command=["sh", "/data/notes/run"])
+    assert "is the node's '/data/notes/run'" in run(cluster, "logs", "script")
 
 
 def test_a_file_that_a_key_can_write_names_no_interpreter(cluster):

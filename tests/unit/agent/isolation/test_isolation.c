@@ -4,9 +4,9 @@
 #include "agent/isolation/decide/outbound_rules.h"
 #include "agent/isolation/decide/packets.h"
 #include "agent/isolation/decide/resolv_conf.h"
-#include "agent/isolation/decide/sandbox_paths.h"
 #include "agent/logs/decide/output_meter.h"
 #include "lib/base/address.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
 #include <glib.h>

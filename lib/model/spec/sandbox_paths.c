@@ -1,4 +1,4 @@
-#include "agent/isolation/decide/sandbox_paths.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/base/each.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
@@ -137,7 +137,7 @@ bool sandbox_is_module_of(const char *script, const char *name)
     return false;
 }
 
-/* ---------------------------------------------------------------- explaining failures */
+/* ---------------------------------------------------------------- what a child sees */
 
 static bool is_within_listed(const char *path, char *const *listed, size_t count)
 {
@@ -174,6 +174,17 @@ static bool is_seen(const Brood__ChildSpec *spec, const char *path)
            is_within_listed(path, sandbox->read_only, sandbox->n_read_only) ||
            is_within_listed(path, sandbox->writable, sandbox->n_writable) ||
            is_within_directories(spec, path) || is_within_program(spec, path);
+}
+
+bool sandbox_has_programs(const Brood__ChildSpec *running, const Brood__ChildSpec *next)
+{
+    g_autoptr(GPtrArray) old = sandbox_list_programs(running), new = sandbox_list_programs(next);
+    EACH_POINTER (const char, program, new) {
+        if (g_ptr_array_find_with_equal_func(old, program, g_str_equal, NULL)) continue;
+        g_autofree char *path = g_canonicalize_filename(program, "/");
+        if (!is_seen(running, path)) return false;
+    }
+    return true;
 }
 
 static bool mentions_missing_file(const char *message)

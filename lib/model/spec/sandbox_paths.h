@@ -1,7 +1,7 @@
 /* sandbox_paths.h — which of the node's paths an isolated child sees, and where it finds its own
  * files (docs/design/isolation.md#files). Pure; any thread. */
-#ifndef BROOD_AGENT_ISOLATION_DECIDE_SANDBOX_PATHS_H
-#define BROOD_AGENT_ISOLATION_DECIDE_SANDBOX_PATHS_H
+#ifndef BROOD_MODEL_SPEC_SANDBOX_PATHS_H
+#define BROOD_MODEL_SPEC_SANDBOX_PATHS_H
 
 #include "lib/model/schema/spec.pb-c.h"
 #include <glib.h>
@@ -36,6 +36,9 @@ char *sandbox_program_tree(const char *path, bool is_directory);
 
 /* Whether a script may load the file `name` beside it, because both are in the same language. */
 bool sandbox_is_module_of(const char *script, const char *name);
+
+/* Whether the sandbox that was built for `running` has all programs that `next` names. */
+bool sandbox_has_programs(const Brood__ChildSpec *running, const Brood__ChildSpec *next);
 
 /* If an error message says that a file is missing, and the child would not see that file even if
  * the node had it: says so, and names the remedy. For g_free; otherwise NULL. */
