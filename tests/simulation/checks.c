@@ -62,7 +62,7 @@ void checks_open(const struct checks_options *options)
     memset(&checks, 0, sizeof checks);
     checks.options = *options;
     rollout_checks_open();
-    lease_checks_open();
+    lease_checks_open(options->lease_ms);
     state_checks_open();
     inbox_checks_open();
     key_checks_open();

@@ -7,6 +7,7 @@
 #include "tests/simulation/network.h"
 #include "tests/simulation/node.h"
 #include "tests/simulation/server.h"
+#include "tests/simulation/workload.h"
 #include <string.h>
 
 /* What is known of one node. */
@@ -22,13 +23,15 @@ struct holder {
 
 static struct {
     struct holder holders[NODES_MAX + 1];
+    int64_t first_lease_ms;
     uint64_t last_version;      /* of the parameters, while no era was settling */
     bool last_parameters_known; /* to the servers, since the last recovery */
 } leases;
 
-void lease_checks_open(void)
+void lease_checks_open(int64_t lease_ms)
 {
     memset(&leases, 0, sizeof leases);
+    leases.first_lease_ms = lease_ms;
     leases.last_parameters_known = true;
 }
 
@@ -130,6 +133,15 @@ static void check_grant(const struct agent_node *node, uint64_t term, uint64_t e
                (double)(here - there) / 1e6);
 }
 
+/* A node that acknowledges a new lease has the networks that were set with it. */
+static void check_node_networks(unsigned number, const Brood__LeaseParameters *parameters)
+{
+    if (parameters->lease_ms == leases.first_lease_ms) return;
+    g_autofree char *network = workload_network_of(parameters->lease_ms);
+    if (parameters->n_node_networks != 1 || !g_str_equal(parameters->node_networks[0], network))
+        world_fail("n%u has got other node networks than were set", number);
+}
+
 /* The linker wraps the product's functions with these (see local.mk). */
 typeof(lease_holder_apply_grant) __real_lease_holder_apply_grant, __wrap_lease_holder_apply_grant;
 typeof(lease_vouched) __real_lease_vouched, __wrap_lease_vouched;
@@ -150,6 +162,7 @@ bool __wrap_lease_holder_apply_grant(struct lease_holder *real, const Brood__Lea
         if (holder->parameters != NULL && holder->sent < holder->parameters_received &&
             grant->parameters->version < holder->parameters->version)
             world_fail("a late grant has given n%u older parameters", node->number);
+        check_node_networks(node->number, grant->parameters);
         holder->parameters_received = world_now();
         message_free(holder->parameters);
         holder->parameters = message_copy(&grant->parameters->base);

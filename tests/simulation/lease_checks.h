@@ -9,7 +9,8 @@
 
 #include "raft_fsm/fsm.h"
 
-void lease_checks_open(void);
+/* `lease_ms` is that of the new cluster. */
+void lease_checks_open(int64_t lease_ms);
 void lease_checks_close(void);
 
 /* Called when a command succeeds on the first server to apply it. `state` is the result. */

@@ -279,11 +279,24 @@ Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind)
     return command;
 }
 
+char *workload_network_of(int64_t lease_ms)
+{
+    return g_strdup_printf("203.0.%u.0/24", (unsigned)(lease_ms % 256));
+}
+
+static void set_lease(Brood__PutCluster *put, int64_t lease_ms)
+{
+    MESSAGE_SET(put, lease_ms, lease_ms);
+    put->settings = message_new(&brood__server_settings__descriptor);
+    MESSAGE_SET(put->settings, sets_node_networks, true);
+    MESSAGE_APPEND(put->settings, node_networks, workload_network_of(lease_ms));
+}
+
 Brood__Command *workload_setting(const char *setting, int64_t value_ms)
 {
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_CLUSTER);
     Brood__PutCluster *put = command->put_cluster = message_new(&brood__put_cluster__descriptor);
-    if (strcmp(setting, "lease") == 0) MESSAGE_SET(put, lease_ms, value_ms);
+    if (strcmp(setting, "lease") == 0) set_lease(put, value_ms);
     else if (strcmp(setting, "max-outage") == 0) MESSAGE_SET(put, max_outage_ms, value_ms);
     else if (strcmp(setting, "maintenance") == 0) MESSAGE_SET(put, maintenance_ms, value_ms);
     else if (strcmp(setting, "node-retention") == 0) MESSAGE_SET(put, node_retention_ms, value_ms);

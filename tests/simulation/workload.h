@@ -33,6 +33,8 @@ Brood__Command *workload_child(const char *name, Brood__ChildRequest__Kind kind,
 Brood__Command *workload_node(const char *name, Brood__NodeChange__Kind kind);
 /* `setting` is "lease", "max-outage", "node-retention" or "maintenance". */
 Brood__Command *workload_setting(const char *setting, int64_t value_ms);
+/* The `node_networks` that are set together with this lease, for g_free. */
+char *workload_network_of(int64_t lease_ms);
 /* Confirms that the node's present session is dead. It is not repeated, because the node may be
  * running by then. */
 void workload_confirm_dead(const char *name);

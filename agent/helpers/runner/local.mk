@@ -20,4 +20,6 @@ brood_runner_SOURCES = \
 	agent/helpers/runner/sandbox.c agent/helpers/runner/isolated_root.c \
 	agent/helpers/runner/denied_calls.c agent/helpers/runner/denied_calls.h \
 	agent/helpers/runner/exec_context.c agent/helpers/runner/exec_context.h
+# A static GLib names libraries that the runner does not use, and each would be loaded for every start.
+brood_runner_LDFLAGS = $(AM_LDFLAGS) -Wl,--as-needed
 brood_runner_LDADD = agent/libagent.a lib/model/libmodel.a lib/base/libbase.a $(RUNNER_LIBS)
