@@ -109,29 +109,19 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
 
 /* ------------------------------------------------------------------ delivery */
 
-/* Such a message keeps its id when it returns to its name, for instance to the next key. The lost
- * history may have handled it, and a surviving agent replaces only the messages of earlier eras. */
-static bool is_from_earlier_era(const struct state *state, const Brood__InboxMessage *message)
-{
-    return message->index != 0 && message->index < state->era.index;
-}
-
 static struct inbox *copy_with(const struct state *state, const struct inbox *inbox,
                                const GPtrArray *messages)
 {
     struct inbox *next = inbox_copy(inbox);
-    EACH_POINTER (const Brood__InboxMessage, message, messages)
-        if (is_from_earlier_era(state, message)) inbox_replace(next, message);
-        else inbox_append(next, message, state->index, state->stamp_ms);
+    inbox_receive(state, next, messages);
     return next;
 }
 
 static void append(struct state *state, const char *name, const GPtrArray *messages)
 {
-    enum inbox_news news = INBOX_ARRIVAL;
-    EACH_POINTER (const Brood__InboxMessage, message, messages)
-        if (is_from_earlier_era(state, message)) news = INBOX_EDIT;
-    state_change_inbox(state, name, copy_with(state, state_inbox(state, name), messages), news);
+    struct inbox *next = inbox_copy(state_inbox(state, name));
+    enum inbox_news news = inbox_receive(state, next, messages);
+    state_change_inbox(state, name, next, news);
 }
 
 /* Messages that can go nowhere else stay with the name, or with its removed data. */

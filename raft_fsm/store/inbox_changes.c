@@ -25,6 +25,39 @@ bool inbox_restore(struct inbox **member, Brood__InboxMessage **messages, size_t
     return true;
 }
 
+/* Such a message keeps its id when it returns to its name, for instance to the next key. The lost
+ * history may have handled it, and a surviving agent replaces only the messages of earlier eras. */
+static bool is_from_earlier_era(const struct state *state, const Brood__InboxMessage *message)
+{
+    return message->index != 0 && message->index < state->era.index;
+}
+
+static void put_back(const struct state *state, struct inbox *inbox,
+                     const Brood__InboxMessage *message)
+{
+    /* A removed worker and its kept data may have given one id to two messages. */
+    const Brood__InboxMessage *found = inbox_find(inbox, message->index, message->number);
+    if (found != NULL &&
+        (g_strcmp0(found->from, message->from) != 0 || g_strcmp0(found->body, message->body) != 0))
+        inbox_append(inbox, found, state->index, state->stamp_ms);
+    inbox_replace(inbox, message);
+}
+
+enum inbox_news inbox_receive(const struct state *state, struct inbox *inbox,
+                              const GPtrArray *messages)
+{
+    enum inbox_news news = INBOX_ARRIVAL;
+    EACH_POINTER (const Brood__InboxMessage, message, messages) {
+        if (is_from_earlier_era(state, message)) {
+            put_back(state, inbox, message);
+            news = INBOX_EDIT;
+        } else {
+            inbox_append(inbox, message, state->index, state->stamp_ms);
+        }
+    }
+    return news;
+}
+
 void child_change_inbox(const struct state *state, struct child_record *next, struct inbox *inbox,
                         enum inbox_news news)
 {
@@ -203,7 +236,6 @@ void child_inherit_inbox(const struct state *state, struct child_record *next,
 {
     if (kept == NULL) return;
     struct inbox *inbox = inbox_copy(next->inbox);
-    EACH_INBOX_MESSAGE (message, kept)
-        inbox_append(inbox, message, state->index, state->stamp_ms);
-    child_change_inbox(state, next, inbox, INBOX_ARRIVAL);
+    enum inbox_news news = inbox_receive(state, inbox, kept->messages);
+    child_change_inbox(state, next, inbox, news);
 }

@@ -63,6 +63,9 @@ bool inbox_restore(struct inbox **member, Brood__InboxMessage **messages, size_t
 
 /* How the servers have changed an inbox, and so what its agent is told. */
 enum inbox_news { INBOX_ARRIVAL, INBOX_EDIT };
+/* Adds copies of the messages to the result of inbox_copy. */
+enum inbox_news inbox_receive(const struct state *state, struct inbox *inbox,
+                              const GPtrArray *messages);
 /* inbox_set for a child, whose agent has to learn of the change. */
 void child_change_inbox(const struct state *state, struct child_record *next, struct inbox *inbox,
                         enum inbox_news news);

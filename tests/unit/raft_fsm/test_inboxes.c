@@ -5,6 +5,7 @@
 #include "raft_fsm/commands/key_timers.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/removed_data.h"
 #include "tests/unit/raft_fsm/service_rig.h"
 
 #define KEYS "'count':'on_demand','channel':true,'may_call':['web','log']"
@@ -602,6 +603,40 @@ START_TEST(a_message_from_a_backup_keeps_its_id_when_it_passes_to_the_next_key)
 }
 END_TEST
 
+START_TEST(a_message_from_a_backup_keeps_its_id_when_it_comes_back_with_removed_data)
+{
+    const char *name = _i == 0 ? "web/a" : "log";
+    wake("web/a");
+    DO(commit(name, send_to("nobody", "1")));
+    DO(_i == 0 ? key_request("a", true) : service_request("{'name':'log','kind':'remove'}"));
+    bring_up(name);
+    const struct key_record *kept = key_table_get(removed_data_table_of(state, name), name);
+    uint64_t index = kept->inbox->arrival_index;
+    DO(era_command_new(state, state_steady_ms(state) + 3600000, NULL));
+    DO(_i == 0 ? key_request("a", false) : shop(1, ""));
+    EXPECT_INBOX(name, "<1");
+    ck_assert_ptr_nonnull(inbox_find(state_inbox(state, name), index, 1));
+}
+END_TEST
+
+/* A removed worker and its kept data number their messages separately. */
+START_TEST(a_message_from_a_backup_does_not_replace_another_that_has_its_id)
+{
+    wake("web/a");
+    wake("web/b");
+    DO(commit("web/a", send_to("log", "1")));
+    DO(key_request("a", true));
+    Brood__Command *command = commit("log", ON("log", 0, REFUSE));
+    message_autofree Brood__Command *send = commit("web/b", send_to("web/a", "2"));
+    MESSAGE_APPEND(command->report->report, states, message_copy(&request_of(send)->base));
+    DO(command);
+    EXPECT_INBOX("web/a", "2");
+    DO(era_command_new(state, state_steady_ms(state) + 3600000, NULL));
+    DO(report(state, "web/a", BROOD__CHILD_STATE__STOPPED, true));
+    EXPECT_INBOX("web/a", "2 <1");
+}
+END_TEST
+
 START_TEST(a_process_of_an_earlier_agent_cannot_go_on_with_the_messages_of_a_backup)
 {
     bool is_restored = _i != 0, has_message = _i != 1;
@@ -768,6 +803,9 @@ Suite *suite_inboxes(void)
     tcase_add_test(tests,
                    a_surviving_agent_replaces_the_inbox_of_a_backup_but_not_what_has_arrived_since);
     tcase_add_test(tests, a_message_from_a_backup_keeps_its_id_when_it_passes_to_the_next_key);
+    tcase_add_loop_test(
+        tests, a_message_from_a_backup_keeps_its_id_when_it_comes_back_with_removed_data, 0, 2);
+    tcase_add_test(tests, a_message_from_a_backup_does_not_replace_another_that_has_its_id);
     tcase_add_test(tests, an_agent_cannot_replace_an_inbox_without_a_recovery);
     tcase_add_loop_test(tests, removals_releases_and_failures_neither_lose_nor_double_a_message, 0,
                         seed_count(20));
