@@ -1,6 +1,7 @@
 #include "tests/simulation/inbox_checks.h"
 #include "lib/base/each.h"
 #include "lib/model/inbox.h"
+#include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/removed_data.h"
 #include "tests/simulation/coverage.h"
@@ -48,6 +49,7 @@ static struct {
     /* A BIT for each trader whose state the current command has written again, and for each that an
      * operator has dropped messages of, or has removed, until its worker is gone. */
     unsigned resent, removed;
+    unsigned dropped; /* a BIT for the trader whose messages the current command drops */
 } checks;
 
 static const char *const names[] = {TRADER_CHILD,        TRADER_SERVICE "/a", TRADER_SERVICE "/b",
@@ -378,6 +380,11 @@ static bool is_in_removed_data(const struct state *state, unsigned trader,
     return false;
 }
 
+static bool is_gone_for_good(const struct state *state, unsigned trader)
+{
+    return !key_exists(state, names[trader]) && removed_data_table_of(state, names[trader]) == NULL;
+}
+
 /* What was in an inbox, or has just been sent, is in none now. */
 static void check_disappearance(const struct state *state, const struct letter *letter)
 {
@@ -386,6 +393,9 @@ static void check_disappearance(const struct state *state, const struct letter *
     if (letter->progress == LETTER_BEGUN) coverage_count(COVERED_LETTER_INTERRUPTED);
     /* A key that is removed takes with it what it has got back, or has sent to itself. */
     if ((checks.removed & BIT(letter->from) & inboxes) != 0) return;
+    /* A dropped letter must come back, unless there is nobody to return it to. */
+    if ((checks.dropped & letter->before.posted) != 0 && is_gone_for_good(state, letter->from))
+        return;
     if (is_in_removed_data(state, letter->from, letter) ||
         is_in_removed_data(state, letter->to, letter))
         return;
@@ -429,13 +439,14 @@ void inbox_checks_applied(const struct state *state, const Brood__Command *comma
 {
     if (checks.letters->len == 0) return;
     bool is_recovery = command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA;
-    checks.resent = 0;
+    checks.resent = checks.dropped = 0;
     find_letters(state);
     if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST)
         follow_removal(command->key_request);
     if (command->kind_case == BROOD__COMMAND__KIND_INBOX_REQUEST &&
         command->inbox_request->kind == BROOD__INBOX_REQUEST__KIND__DROP)
-        checks.removed |= BIT(trader_named(command->inbox_request->name));
+        checks.dropped = BIT(trader_named(command->inbox_request->name));
+    checks.removed |= checks.dropped;
     for (guint i = 0; result->states != NULL && i < result->states->len; i++)
         follow_request(command->report->report->states[i], result->states->pdata[i],
                        state_index(state));
