@@ -6,9 +6,11 @@
 
 #define REFUSAL(kind) BROOD__STATE_RESPONSE__REFUSAL__##kind
 
-/* How many times its limit an inbox may hold, before a commit that adds to it is refused. */
+/* How many times its limit an inbox may hold, before a commit that adds to it is refused. The first
+ * two count only the sender's own messages. */
 #define ROOM_IN_CYCLE 2   /* its owner waits for the sender, and so cannot make room */
 #define ROOM_TO_PASS_ON 4 /* the same, and the commit removes as much as it adds */
+#define ROOM_FOR_CYCLES 8 /* both, with the messages of others; the rest is for last chances */
 #define ROOM_AT_MOST (LIMIT_INBOX_MAX_BYTES / LIMIT_INBOX_BYTES)
 
 bool inbox_request_check(const Brood__StateRequest *request, struct fault *fault)
@@ -86,11 +88,12 @@ static bool add_operation(struct inbox_write *write, const struct state *state,
 
 /* ------------------------------------------------------------------ limits */
 
-static bool has_message_from(const struct inbox *inbox, const char *sender)
+static size_t bytes_from(const struct inbox *inbox, const char *sender)
 {
+    size_t bytes = 0;
     EACH_INBOX_MESSAGE (message, inbox)
-        if (g_strcmp0(message->from, sender) == 0) return true;
-    return false;
+        if (g_strcmp0(message->from, sender) == 0) bytes += inbox_message_size(message);
+    return bytes;
 }
 
 static bool has_room(const struct state *state, const struct child_record *sender,
@@ -100,11 +103,13 @@ static bool has_room(const struct state *state, const struct child_record *sende
     const struct inbox *inbox = state_inbox(state, recipient);
     size_t fill = inbox_size(inbox) / LIMIT_INBOX_BYTES;
     /* What others have piled up, perhaps behind a set-aside message, must not shut this one out. */
-    if (fill > 0 && fill < ROOM_AT_MOST && !has_message_from(inbox, sender->name)) fill = 0;
+    size_t own_bytes = fill > 0 ? bytes_from(inbox, sender->name) : 0;
+    if (fill < ROOM_AT_MOST && own_bytes == 0) fill = 0;
     uint64_t service_fill = state_service_inbox_bytes(state, recipient) / LIMIT_SERVICE_INBOX_BYTES;
     if (fill == 0 && service_fill == 0) return true;
     if (is_last_chance) return fill < ROOM_AT_MOST && service_fill < ROOM_TO_PASS_ON;
-    if (MAX(fill, service_fill) >= in_cycle) return false;
+    if (fill >= ROOM_FOR_CYCLES || MAX(own_bytes / LIMIT_INBOX_BYTES, service_fill) >= in_cycle)
+        return false;
     /* The keys of a service make room in it only by their commits, which may go to another one. */
     if (fill == 0 && !grows) return true;
     g_autofree char *service = key_name_service(recipient);

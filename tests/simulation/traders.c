@@ -57,7 +57,7 @@ static struct {
     GArray *scripts;      /* struct script, by the number of the letter */
     unsigned max_running; /* 0: there is a place for each key */
     unsigned large_bursts, requests;
-    bool saves_files, is_repaired;
+    bool saves_files, is_repaired, has_flooded_itself;
 } traders;
 
 void traders_open(void)
@@ -176,6 +176,11 @@ void trader_begin_business(struct trader *trader, GString *output)
     bool is_large = traders.large_bursts > 0 && draw(4) == 0;
     traders.large_bursts -= is_large;
     unsigned to = draw_recipient();
+    /* Two would exceed what a child may send to itself: docs/reference/state.md#full-inboxes. */
+    if (is_large && to == trader->number) {
+        is_large = !traders.has_flooded_itself;
+        traders.has_flooded_itself = true;
+    }
     for (unsigned groups = is_large ? 4 : 1; groups > 0; groups--) {
         g_string_append_c(output, '[');
         for (unsigned count = is_large ? 2 : 1 + draw(3); count > 0; count--)

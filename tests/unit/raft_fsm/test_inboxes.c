@@ -405,7 +405,7 @@ START_TEST(a_full_inbox_takes_more_from_a_sender_for_which_its_owner_waits)
         EXPECT_REFUSAL(commit("web/b", send_large("web/a")), NONE); /* it closes a cycle */
     }
     const char *sender = _i == 0 ? "web/a" : "web/b";
-    fill(sender, "log", 4);
+    fill(sender, "log", _i == 0 ? 4 : 9); /* "web/a" has five there already */
     EXPECT_REFUSAL(commit(sender, send_large("log")), INBOX_FULL);
 }
 END_TEST
@@ -416,6 +416,19 @@ START_TEST(a_child_with_a_full_inbox_can_pass_a_message_on_to_itself)
     fill("web/a", "web/a", 9);
     EXPECT_REFUSAL(commit("web/a", send_large("web/a")), INBOX_FULL);
     EXPECT_REFUSAL(with(commit("web/a", send_large("web/a")), ON("web/a", 0, FINISH)), NONE);
+}
+END_TEST
+
+/* Only the child itself could make room, and it gets no work while its commit is refused. */
+START_TEST(the_backlog_of_others_does_not_use_up_the_room_of_a_child_that_sends_to_itself)
+{
+    wake("web/a");
+    Brood__Command *command = commit("log", send_large("web/a"));
+    for (int i = 1; i < (_i == 0 ? 20 : 32); i++)
+        with(command, send_large("web/a"));
+    EXPECT_REFUSAL(command, NONE);
+    fill("web/a", "web/a", _i == 0 ? 9 : 3);
+    EXPECT_REFUSAL(commit("web/a", send_large("web/a")), INBOX_FULL);
 }
 END_TEST
 
@@ -789,6 +802,9 @@ Suite *suite_inboxes(void)
     tcase_add_loop_test(tests, a_full_inbox_takes_more_from_a_sender_for_which_its_owner_waits, 0,
                         2);
     tcase_add_test(tests, a_child_with_a_full_inbox_can_pass_a_message_on_to_itself);
+    tcase_add_loop_test(
+        tests, the_backlog_of_others_does_not_use_up_the_room_of_a_child_that_sends_to_itself, 0,
+        2);
     tcase_add_test(tests, a_service_whose_inboxes_are_full_takes_messages_only_from_its_own_keys);
     tcase_add_loop_test(tests, an_agent_cannot_fill_an_inbox_without_a_bound, 0, 2);
     tcase_add_loop_test(tests, a_removal_returns_the_messages_that_have_had_no_effect, 0, 6);
