@@ -173,8 +173,8 @@ static bool runs_in_next_release(const struct state *state, const struct child_r
            state_change_in(state, LAYER_RELEASE, workload->name) == NULL;
 }
 
-/* Whether an unassigned child leaves the release of its trial. One that no rollback has reached yet
- * would start in it again. A key may wake in the earlier release while the later one is open. */
+/* Whether the child leaves the release of its trial. One that no rollback has reached yet stays in
+ * it, even across a restart. A key may wake in the earlier release while the later one is open. */
 static bool leaves_release(const struct state *state, const struct child_record *child,
                            enum result result)
 {
@@ -205,7 +205,8 @@ static void decide(struct state *state, struct child_record *next)
     } else if (next->node == NULL) {
         if (leaves_release(state, next, result)) put_back(state, next);
     } else if (state_rollout(state, next->rare->trial->rollout) == NULL ||
-               (result == RESULT_REPLACED && runs_in_next_release(state, next, workload))) {
+               (result == RESULT_REPLACED && runs_in_next_release(state, next, workload) &&
+                leaves_release(state, next, result))) {
         trial_keep(next);
     }
 }

@@ -535,6 +535,27 @@ START_TEST(a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_
 }
 END_TEST
 
+START_TEST(a_trial_goes_on_if_a_rollback_ends_before_it_has_removed_the_child)
+{
+    const char *name = store_and_depart(_i, BY_REMOVAL);
+    DO(apply_manifest("{'application':'shop','update':{},'children':[{'name':'api','command':"
+                      "['3']},{'name':'web','command':['2'],%s}]}",
+                      shape_fields[_i]));
+    bring_up("api");
+    if (_i >= AWAKE) wake("a");
+    else bring_up(name);
+    DO(report_state(state, name, "8"));
+    DO(rollout_request(current, REQUEST(ROLLBACK)));
+    DO(rollout_request(current, REQUEST(ABORT)));
+    DO(CHILD(name, RESTART));
+    finish_stops();
+    bring_up(name);
+    ck_assert_str_eq(state_of(name), "8");
+    deploy(web_in("shop", _i));
+    ck_assert_str_eq(state_of(name), "7");
+}
+END_TEST
+
 START_TEST(another_application_gets_no_state_and_deletes_none)
 {
     const char *name = store_and_depart(_i, BY_REMOVAL);
@@ -1032,6 +1053,8 @@ Suite *suite_keys(void)
     tcase_add_loop_test(
         tests, a_removal_during_a_trial_leaves_the_earlier_state_unless_the_process_has_served, 0,
         4 * SHAPES);
+    tcase_add_loop_test(tests, a_trial_goes_on_if_a_rollback_ends_before_it_has_removed_the_child,
+                        0, ASLEEP);
     tcase_add_loop_test(tests, a_purge_deletes_no_state_that_another_application_has_left, 0,
                         SHAPES);
     tcase_add_loop_test(tests, another_application_gets_no_state_and_deletes_none, 0, SHAPES);
