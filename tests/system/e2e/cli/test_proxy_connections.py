@@ -29,6 +29,7 @@ from tests.system.e2e.cli.test_proxy_http import (
 pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 
 OLD_S = 0.8  # after which an unused connection is old
+ANSWER_S = 40  # less than a connection is kept
 PIDFD_GETFD, SYN_SENT = 438, "02"
 # Responds with its key, $PORT, the client's port and the number of requests that it has executed.
 # Its arguments are its server class, its host, its port, and optionally what it does instead with a
@@ -67,7 +68,7 @@ def program(kind="ThreadingHTTPServer", host="127.0.0.1", port="${BROOD_PORT_HTT
 
 class Answer:
     def __init__(self, address, host, method="GET"):
-        with contextlib.closing(connect(address)) as connection:
+        with contextlib.closing(connect(address, ANSWER_S)) as connection:
             response = send_request(connection, method, "/", None, {"Host": host})
         assert response.status == 200, response.text
         self.key, *numbers = response.text.split()
@@ -207,9 +208,11 @@ def test_a_kept_connection_gives_way_in_a_program_that_serves_one_at_a_time(clus
     wait_until("it serves", lambda: "serving HTTP" in cluster.programs["second"].log_text())
 
     # Each of these would otherwise wait for most of a minute.
-    for port in (proxy_port(), second):
-        wait_kept("web", port)
+    wait_kept("web")
+    ask("web", port=second)
+    wait_kept("web", second)
     ask("web", "POST", second)
+    wait_kept("web", second)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         list(pool.map(lambda _: ask("web"), range(3)))
 
