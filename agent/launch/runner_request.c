@@ -3,6 +3,7 @@
 #include "agent/launch/decide/runner_program.h"
 #include "agent/launch/launch.h"
 #include "agent/launch/notify_path.h"
+#include "lib/base/each.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/spec/data_marks.h"
@@ -63,16 +64,16 @@ static Brood__RunnerRequest *inner_request_new(const struct launch_request *requ
     struct warden_start start = request->message;
     Brood__RunnerRequest inner = BROOD__RUNNER_REQUEST__INIT;
     Brood__ChildSpec given = *spec;
-    /* The values are among the variables. The sandbox needs to know which directories PATH names,
-     * and whether there are artifacts. */
+    /* The values are among the variables. The sandbox needs to know which directories PATH and its
+     * relatives name, and whether there are artifacts. */
     Brood__Artifact any = BROOD__ARTIFACT__INIT;
     given.artifacts = (Brood__Artifact *[]){&any};
     given.n_artifacts = MIN(spec->n_artifacts, 1);
-    while (given.n_env > 0 && !g_str_equal(given.env[0]->key, "PATH")) {
-        given.env++;
-        given.n_env--;
-    }
-    given.n_env = MIN(given.n_env, 1);
+    g_autoptr(GPtrArray) search_paths = g_ptr_array_new();
+    EACH_REPEATED (Brood__StringEntry, variable, spec, env)
+        if (g_str_has_suffix(variable->key, "PATH")) g_ptr_array_add(search_paths, variable);
+    given.env = (Brood__StringEntry **)search_paths->pdata;
+    given.n_env = search_paths->len;
     inner.spec = &given;
     inner.variables = request->variables;
     inner.n_variables = g_strv_length(request->variables);

@@ -14,15 +14,23 @@ static bool is_harmless(gunichar letter)
     return !g_unichar_iscntrl(letter) && g_unichar_type(letter) != G_UNICODE_FORMAT;
 }
 
-/* The size of the longest beginning that a change of colour (SGR) could have, without its "m". */
+/* The size of the longest beginning that a change of colour (SGR) could have, without its last
+ * letter. grep and tput send two other sequences with each, which count as a part of it. */
 static size_t colour_prefix_size(const char *bytes, size_t size)
 {
     if (bytes[0] != ESCAPE) return 0;
+    if (size > 1 && bytes[1] == '(') return 2;
     if (size == 1 || bytes[1] != '[') return 1;
     size_t used = 2;
     while (used < size && bytes[used] >= '0' && bytes[used] <= ';')
         used++;
     return used;
+}
+
+static bool ends_colour(const char *bytes, size_t prefix)
+{
+    if (bytes[1] == '(') return bytes[prefix] == 'B';
+    return bytes[prefix] == 'm' || (prefix == 2 && bytes[prefix] == 'K');
 }
 
 /* Converts the first of the held characters or sequences, and returns its size. Returns 0 if that
@@ -32,7 +40,7 @@ static size_t convert_first(const struct terminal_filter *filter, bool may_wait,
     const char *bytes = filter->held;
     size_t prefix = colour_prefix_size(bytes, filter->size);
     if (prefix == filter->size && may_wait) return 0;
-    if (prefix >= 2 && prefix < filter->size && bytes[prefix] == 'm') return prefix + 1;
+    if (prefix >= 2 && prefix < filter->size && ends_colour(bytes, prefix)) return prefix + 1;
     if (bytes[0] == '\r') {
         if (filter->size == 1 && may_wait) return 0;
         if (filter->size == 1 || bytes[1] != '\n') g_string_append(output, "\\r");

@@ -39,8 +39,9 @@ struct plan {
     const struct exec_context *context;
     struct start_failure *failure;
     GArray *places; /* struct place */
-    /* A path of the spec → the node's file, where that is in the node's own /data or /app. */
-    GHashTable *displaced;
+    /* A canonical path that the spec names → the node's file. Links and other mounts decide whether
+     * the child sees it, so that is tried in the end. */
+    GHashTable *named;
 };
 
 static const struct own_directory {
@@ -56,9 +57,13 @@ static const struct own_directory {
 static const struct own_link {
     const char *path, *target;
 } own_links[] = {
-    {"/dev/fd", "/proc/self/fd"},       {"/dev/stdin", "/proc/self/fd/0"},
-    {"/dev/stdout", "/proc/self/fd/1"}, {"/dev/stderr", "/proc/self/fd/2"},
-    {"/dev/ptmx", "pts/ptmx"},          {"/var/run", "../run"},
+    {"/dev/fd", "/proc/self/fd"},
+    {"/dev/stdin", "/proc/self/fd/0"},
+    {"/dev/stdout", "/proc/self/fd/1"},
+    {"/dev/stderr", "/proc/self/fd/2"},
+    {"/dev/ptmx", "pts/ptmx"},
+    {"/var/run", "../run"},
+    {"/var/lock", "../tmp"},
 };
 
 static void place_clear(void *data)
@@ -143,12 +148,17 @@ static bool add_tree(struct plan *plan, const char *source, const char *path, en
     return true;
 }
 
-static void note_if_displaced(struct plan *plan, const char *path)
+static void add_named(struct plan *plan, const char *path)
 {
-    g_autofree char *real = realpath(path, NULL);
-    if (real != NULL && isolation_replaces_path(plan->context->spec, real))
-        g_hash_table_insert(plan->displaced, g_canonicalize_filename(path, "/"),
-                            g_steal_pointer(&real));
+    char *real = realpath(path, NULL);
+    if (real != NULL) g_hash_table_insert(plan->named, g_canonicalize_filename(path, "/"), real);
+}
+
+/* The node's file at this path, if the child has its own files in that place; otherwise NULL. */
+static const char *find_displaced(const struct plan *plan, const char *path)
+{
+    const char *real = g_hash_table_lookup(plan->named, path);
+    return real != NULL && isolation_replaces_path(plan->context->spec, real) ? real : NULL;
 }
 
 #define DISPLACED_FORMAT                                                                           \
@@ -157,7 +167,7 @@ static void note_if_displaced(struct plan *plan, const char *path)
 
 static bool fail_to_mount(const struct plan *plan, const char *path)
 {
-    const char *real = g_hash_table_lookup(plan->displaced, path);
+    const char *real = find_displaced(plan, path);
     if (real == NULL) return exec_context_fail(plan->failure, "sandbox: cannot mount '%s'", path);
     errno = ENOENT;
     return exec_context_fail(plan->failure, "sandbox: " DISPLACED_FORMAT, path, real);
@@ -208,8 +218,10 @@ static bool add_path(struct plan *plan, const char *path, enum kind kind)
 /* In a directory that keys share, one of them could otherwise stop all others from starting. */
 static bool add_listed_path(struct plan *plan, const char *path, enum kind kind)
 {
-    note_if_displaced(plan, path);
-    if (show(plan, path, kind, false)) return true;
+    if (show(plan, path, kind, false)) {
+        add_named(plan, path);
+        return true;
+    }
     if (errno != ELOOP) return fail_to_mount(plan, path);
     exec_context_log("the sandbox omits '%s', because a child's link or file is in the way", path);
     return true;
@@ -313,7 +325,7 @@ static bool add_programs(struct plan *plan)
     const char *brood = plan->context->request->sandbox->brood_program;
     if (brood != NULL) g_ptr_array_add(paths, g_strdup(brood));
     EACH_POINTER (const char, path, paths) {
-        note_if_displaced(plan, path);
+        add_named(plan, path);
         if (sandbox_path_is_reserved(spec, path)) continue;
         bool is_added = add_program(plan, path);
         g_autofree char *interpreter = is_added ? find_interpreter(plan, path) : NULL;
@@ -404,6 +416,9 @@ static bool add_paths_of_spec(struct plan *plan)
     for (const char *const *path = sandbox_software_paths; *path != NULL; path++)
         if (!show(plan, *path, READ_ONLY, true) && errno != EACCES)
             return fail_to_mount(plan, *path);
+    g_autoptr(GPtrArray) unseen = sandbox_list_unseen(plan->context->spec);
+    EACH_POINTER (const char, path, unseen)
+        add_named(plan, path);
     return add_programs(plan);
 }
 
@@ -500,14 +515,16 @@ static bool build(const struct plan *plan)
     return true;
 }
 
-/* Whether a link to such a file works depends on all that is mounted, so it is simply tried. */
-static bool check_displaced(const struct plan *plan)
+/* A program may run on without a file, or fail without naming it. */
+static bool check_named(const struct plan *plan)
 {
-    EACH_HASH_KEY (const char, path, plan->displaced) {
+    EACH_HASH_KEY (const char, path, plan->named) {
         if (access(path, F_OK) == 0) continue;
-        if (g_str_equal(path, plan->context->spec->command[0])) return fail_to_mount(plan, path);
-        const char *real = g_hash_table_lookup(plan->displaced, path);
-        exec_context_log(DISPLACED_FORMAT, path, real);
+        const char *real = find_displaced(plan, path);
+        if (real == NULL) exec_context_log(SANDBOX_UNSEEN_FORMAT, path);
+        else if (g_str_equal(path, plan->context->spec->command[0]))
+            return fail_to_mount(plan, path);
+        else exec_context_log(DISPLACED_FORMAT, path, real);
     }
     return true;
 }
@@ -516,12 +533,11 @@ bool isolated_root_enter(const struct exec_context *context, struct start_failur
 {
     g_autoptr(GArray) places = g_array_new(FALSE, FALSE, sizeof(struct place));
     g_array_set_clear_func(places, place_clear);
-    g_autoptr(GHashTable) displaced =
-        g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
-    struct plan plan = {context, failure, places, displaced};
+    g_autoptr(GHashTable) named = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    struct plan plan = {context, failure, places, named};
     if (!make_plan(&plan)) return false;
     mode_t mask = umask(0);
     bool is_built = build(&plan);
     umask(mask);
-    return is_built && check_displaced(&plan);
+    return is_built && check_named(&plan);
 }

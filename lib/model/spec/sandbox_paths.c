@@ -12,6 +12,8 @@ const char *const sandbox_system_paths[] = {
     "/dev/null", "/dev/zero", "/dev/full", "/dev/tty", "/dev/random", "/dev/urandom", NULL};
 
 const char *const sandbox_software_paths[] = {
+    "/etc/hosts", /* these two may be links into /run */
+    "/etc/localtime",
     "/opt",
     "/nix/store",
     "/var/cache/fontconfig",
@@ -120,7 +122,8 @@ static bool holds_unrelated_things(const char *directory)
 
 char *sandbox_program_tree(const char *path, bool is_directory)
 {
-    static const char *const of_executables[] = {"bin", "sbin", ".bin", NULL};
+    static const char *const of_executables[] = {"bin",  "sbin", ".bin", "build",
+                                                 "dist", "src",  NULL};
     g_autofree char *directory = is_directory ? g_strdup(path) : g_path_get_dirname(path);
     if (holds_unrelated_things(directory)) return g_strdup(path);
     g_autofree char *name = g_path_get_basename(directory);
@@ -187,10 +190,30 @@ bool sandbox_has_programs(const Brood__ChildSpec *running, const Brood__ChildSpe
     return true;
 }
 
+static void add_unseen(GPtrArray *paths, const Brood__ChildSpec *spec, const char *text)
+{
+    g_auto(GStrv) words = g_strsplit_set(text, PATH_DELIMITERS "\n&|", -1);
+    for (char **word = words; *word != NULL; word++) {
+        if (!is_literal_path(*word) || (*word)[1] == '/') continue; /* the latter is in a URL */
+        g_autofree char *path = g_canonicalize_filename(*word, "/");
+        if (!is_seen(spec, path)) g_ptr_array_add(paths, g_steal_pointer(&path));
+    }
+}
+
+GPtrArray *sandbox_list_unseen(const Brood__ChildSpec *spec)
+{
+    GPtrArray *paths = g_ptr_array_new_with_free_func(g_free);
+    EACH_REPEATED (const char, argument, spec, command)
+        add_unseen(paths, spec, argument);
+    EACH_REPEATED (const Brood__StringEntry, variable, spec, env)
+        add_unseen(paths, spec, variable->value);
+    return paths;
+}
+
 static bool mentions_missing_file(const char *message)
 {
-    static const char *const phrases[] = {"no such file", "not found",   "not exist", "ENOENT",
-                                          "cannot find",  "cannot open", "can't open"};
+    static const char *const phrases[] = {"no such file", "not found",   "not exist",  "ENOENT",
+                                          "cannot find",  "cannot open", "can't open", "can't cd"};
     for (size_t i = 0; i < G_N_ELEMENTS(phrases); i++)
         if (strcasestr(message, phrases[i]) != NULL) return true;
     return false;
@@ -199,14 +222,8 @@ static bool mentions_missing_file(const char *message)
 char *sandbox_explain_missing_path(const Brood__ChildSpec *spec, const char *message)
 {
     if (!spec_is_isolated(spec) || !mentions_missing_file(message)) return NULL;
-    g_auto(GStrv) words = g_strsplit_set(message, PATH_DELIMITERS, -1);
-    for (char **word = words; *word != NULL; word++) {
-        if ((*word)[0] != '/' || (*word)[1] == '/') continue; /* the latter is part of a URL */
-        g_autofree char *path = g_canonicalize_filename(*word, "/");
-        if (!is_seen(spec, path))
-            return g_strdup_printf("an isolated child sees the node's '%.200s' only if "
-                                   "sandbox.read_only or sandbox.writable has it",
-                                   path);
-    }
-    return NULL;
+    g_autoptr(GPtrArray) paths = g_ptr_array_new_with_free_func(g_free);
+    add_unseen(paths, spec, message);
+    if (paths->len == 0) return NULL;
+    return g_strdup_printf(SANDBOX_UNSEEN_FORMAT, (const char *)paths->pdata[0]);
 }

@@ -10,6 +10,11 @@
  * and the libraries. See isolation.h for /data and /app. */
 #define SANDBOX_AGENT_DIRECTORY "/.brood"
 
+/* Takes a path of the node. */
+#define SANDBOX_UNSEEN_FORMAT                                                                      \
+    "an isolated child sees the node's '%.200s' only if sandbox.read_only or sandbox.writable "    \
+    "has it"
+
 /* NULL-terminated lists of the node's paths that every isolated child can read, if they exist. The
  * first are as old as the operating system, and the others come with software that is added. */
 extern const char *const sandbox_system_paths[];
@@ -30,8 +35,8 @@ bool sandbox_path_is_reserved(const Brood__ChildSpec *spec, const char *path);
 GPtrArray *sandbox_list_programs(const Brood__ChildSpec *spec);
 
 /* The tree that belongs to one of those paths, which has been made canonical: usually the file's
- * directory, or the parent of a directory named `bin`. It is never a directory of unrelated things,
- * such as /srv or a home, unless `is_directory` says that the spec names it. For g_free. */
+ * directory, or the parent of a directory such as `bin`. It is never a directory of unrelated
+ * things, such as /srv or a home, unless `is_directory` says that the spec names it. For g_free. */
 char *sandbox_program_tree(const char *path, bool is_directory);
 
 /* Whether a script may load the file `name` beside it, because both are in the same language. */
@@ -39,6 +44,10 @@ bool sandbox_is_module_of(const char *script, const char *name);
 
 /* Whether the sandbox that was built for `running` has all programs that `next` names. */
 bool sandbox_has_programs(const Brood__ChildSpec *running, const Brood__ChildSpec *next);
+
+/* The canonical paths that occur in the spec's command or environment, but that its sandbox would
+ * not have. For g_ptr_array_unref. */
+GPtrArray *sandbox_list_unseen(const Brood__ChildSpec *spec);
 
 /* If an error message says that a file is missing, and the child would not see that file even if
  * the node had it: says so, and names the remedy. For g_free; otherwise NULL. */

@@ -3,6 +3,7 @@
 import json
 import os
 import pathlib
+import re
 import shutil
 
 import pytest
@@ -83,6 +84,31 @@ def test_a_script_among_unrelated_files_brings_only_its_modules(cluster):
         write(f"/var/lib/other{number}.py", "")
     failure_of(cluster, "crowded", command=["/usr/bin/python3", "/var/lib/main.py"])
     assert "give the program a directory of its own" in run(cluster, "logs", "crowded")
+
+
+def test_the_log_names_what_the_spec_mentions_and_a_key_does_not_see(cluster):
+    for path in ("site/index.html", "packages/a.py", "app/dist/main", "app/node_modules/a.js"):
+        write(f"/var/lib/{path}", "")
+    env = {"PYTHONPATH": "/var/lib/packages:/var/lib/app/node_modules:/var/lib/missing"}
+    command = ["sh", "-c", 'exec "$@"', "/var/lib/app/dist/main", *SERVE, "-d", "/var/lib/site"]
+    deploy(cluster, tenants.FILE_SERVER, command=command, env=env)
+    run(cluster, "start", "files/alice")
+    named = re.findall(r"sees the node's '(.*)' only if", run(cluster, "logs", "files/alice"))
+    assert sorted(named) == ["/var/lib/packages", "/var/lib/site"]
+    assert "sandbox.read_only" in failure_of(
+        cluster, "cd", command=["sh", "-c", "cd /var/lib/site"]
+    )
+
+
+def test_a_key_has_the_nodes_hosts_and_time_zone_wherever_their_links_lead(cluster):
+    write("/var/lib/generated/hosts", "127.0.0.1 localhost linked\n")
+    shutil.copy("/usr/share/zoneinfo/Asia/Tokyo", "/var/lib/generated/localtime")
+    for name in ("hosts", "localtime"):
+        pathlib.Path("/etc", name).unlink(missing_ok=True)
+        os.symlink(f"/var/lib/generated/{name}", f"/etc/{name}")
+    go_public(cluster)
+    script = "getent hosts linked >/dev/null && flock /var/lock/mine date +%Z"
+    assert shell(cluster, "files/alice", script) == "JST"
 
 
 def test_a_key_does_not_see_brood_or_other_keys_in_a_tree_that_it_is_given(cluster):

@@ -82,8 +82,9 @@ static char *filter_in_pieces(const char *bytes, size_t size, size_t piece)
 
 START_TEST(a_stream_is_filtered_alike_wherever_it_is_split)
 {
-    static const char bytes[] = "\033[1;31mré\033[0m\t€\r\n\033[2J\033]8;;\a\rb\0\x9b\xc2\x9b\u202e"
-                                "\u200d\xe2\x82!\xe2\0\033\033[m\033[3";
+    static const char bytes[] =
+        "\033[1;31m\033[Kré\033(B\033[0m\t€\r\n\033[2J\033]8;;\a\rb\0\x9b\xc2\x9b\u202e"
+        "\u200d\xe2\x82!\xe2\0\033\033[m\033[3";
     for (size_t piece = 1; piece < sizeof bytes; piece++) {
         g_autofree char *text = filter_in_pieces(bytes, sizeof bytes - 1, piece);
         ck_assert_str_eq(text, "ré\t€\n\\x1b[2J\\x1b]8;;\\x07\\rb\\x00\\x9b\\u009b\\u202e"
