@@ -19,24 +19,31 @@ bool child_has_backup_state(const struct state *state, const struct child_record
     return is_backup_state(state, child->stored, child->epoch) && !child_is_found(child);
 }
 
-static bool has_backup_files(const struct state *state, const struct version *version)
+/* A backup that was made before an earlier recovery had adopted all files can have states from both
+ * sides of that recovery. The later ones belong to files of their own era. */
+static bool has_backup_files(const struct state *state, const struct stored_state *stored,
+                             const struct version *version)
 {
-    return version->content_id >> OBJECT_INDEX_SHIFT < state->era.files_index;
+    const struct era *era = &state->era;
+    uint64_t end_index = stored->index <= era->files_index ? era->files_index : era->copied_index;
+    return version->content_id >> OBJECT_INDEX_SHIFT < end_index;
 }
 
-static uint64_t find_backup_version(const struct state *state, const struct saved_files *files)
+static uint64_t find_backup_version(const struct state *state, const struct stored_state *stored,
+                                    const struct saved_files *files)
 {
     const struct version current = saved_files_current(files);
-    if (has_backup_files(state, &current)) return 0;
+    if (has_backup_files(state, stored, &current)) return 0;
     g_autoptr(GArray) versions = saved_files_list(files);
     EACH_ELEMENT (const struct version, version, versions)
-        if (has_backup_files(state, version)) return version->number;
+        if (has_backup_files(state, stored, version)) return version->number;
     return 0;
 }
 
 uint64_t child_backup_version(const struct state *state, const struct child_record *child)
 {
-    return child_has_backup_state(state, child) ? find_backup_version(state, child->files) : 0;
+    if (!child_has_backup_state(state, child)) return 0;
+    return find_backup_version(state, child->stored, child->files);
 }
 
 /* -------------------------------------------------------------------- rules */
@@ -114,8 +121,9 @@ struct version_rule owner_version_rule(const struct state *state, const struct f
     bool is_removed = head->kind != TABLE(SLEEPERS);
     struct version_rule rule =
         rule_of(state, is_removed ? NULL : state_workload(state, head->workload));
-    if (is_backup_state(state, key_table_stored(owner->table, owner->key), owner->key->epoch))
-        rule.pinned = find_backup_version(state, owner->files);
+    const struct stored_state *stored = key_table_stored(owner->table, owner->key);
+    if (is_backup_state(state, stored, owner->key->epoch))
+        rule.pinned = find_backup_version(state, stored, owner->files);
     return rule;
 }
 

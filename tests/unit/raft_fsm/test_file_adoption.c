@@ -567,6 +567,34 @@ START_TEST(the_files_that_belong_to_the_recovered_state_do_not_expire_while_the_
 }
 END_TEST
 
+START_TEST(a_state_that_was_written_between_two_recoveries_keeps_its_own_files)
+{
+    deploy(web_with(1, ON_DEMAND ",'channel':true"));
+    COPY first = use_with_state("1");
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    DO(report(state, KEY, BROOD__CHILD_STATE__RUNNING, false));
+    uint64_t epoch = state_child(state, KEY)->epoch;
+    back_up();
+    recover();
+    DO(store_review(first, true));
+    DO(registering("n1", KEY, epoch, LIVES));
+    save();
+    DO(report_state(state, KEY, "2"));
+    complete(KEY);
+    COPY second = describe_key();
+    ck_assert(!state_has_adopted_files(state));
+    back_up();
+    recover_with(second, second, NULL);
+
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    const struct child_record *child = state_child(state, KEY);
+    ck_assert_uint_eq(saved_files_newest(child->files).content_id, second->version->content_id);
+    ck_assert_pstr_eq(stored_state_text(child->stored), "2");
+}
+END_TEST
+
 START_TEST(a_key_whose_objects_are_missing_falls_back_but_never_starts_empty)
 {
     COPY first = use_on("n1");
@@ -696,6 +724,7 @@ Suite *suite_file_adoption(void)
         tests, a_key_whose_objects_are_missing_gets_the_state_of_the_files_that_it_falls_back_to);
     tcase_add_test(tests,
                    the_files_that_belong_to_the_recovered_state_do_not_expire_while_the_key_sleeps);
+    tcase_add_test(tests, a_state_that_was_written_between_two_recoveries_keeps_its_own_files);
     tcase_add_test(tests, files_are_kept_until_their_workload_is_applied_again);
     tcase_add_test(tests, a_key_with_local_files_returns_to_its_directory);
     suite_add_tcase(suite, tests);
