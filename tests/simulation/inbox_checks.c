@@ -27,10 +27,11 @@ struct letter {
     unsigned era;          /* in which it was first sent */
     uint64_t sent_index;   /* likewise */
     uint64_t last_index;   /* after which it was last in an inbox */
-    bool is_sent_again;    /* its agent has had no response before a recovery */
+    unsigned returned_era; /* in which it was first in its sender's inbox as undelivered */
+    bool is_sent_again;    /* after a recovery, by an agent without a response, or by a retry */
     bool has_come_back;    /* so that it has lost its place in the order */
     bool lets_calls_pass;  /* its handler has waited or failed */
-    unsigned left_inboxes; /* a BIT for each that it has been removed from */
+    unsigned left_inboxes; /* a BIT for each that a command or a recovery has removed it from */
 
     /* A BIT for each trader in whose inbox it is as a message or a call, and as undelivered. */
     struct places {
@@ -142,6 +143,7 @@ unsigned letter_add(unsigned from, unsigned to, bool is_call)
                               .from = from,
                               .to = to,
                               .is_call = is_call,
+                              .returned_era = UINT_MAX,
                               .deeds = g_array_new(FALSE, FALSE, sizeof(unsigned))};
     g_ptr_array_add(checks.letters, letter);
     return letter->number;
@@ -332,6 +334,7 @@ static void find_letters(const struct state *state)
             *place |= BIT(trader);
             letter->now.is_begun |= message->state == INBOX_STATE(BEGUN);
             letter->has_come_back |= is_returned;
+            if (is_returned) letter->returned_era = MIN(letter->returned_era, state_checks_era());
             letter->lets_calls_pass |= message->state == INBOX_STATE(SET_ASIDE);
             letter->last_index = state_index(state);
         }
@@ -399,7 +402,8 @@ static void check_disappearance(const struct state *state, const struct letter *
     if (is_in_removed_data(state, letter->from, letter) ||
         is_in_removed_data(state, letter->to, letter))
         return;
-    /* The lost history has moved it to an inbox that has not survived. */
+    /* The lost history has moved it to an inbox that has not survived, or an earlier recovery has
+     * lost it. */
     if (checks.resent & inboxes & letter->left_inboxes) return;
     if (!is_current(letter) && inboxes != 0) {
         unsigned trader = letter->before.posted != 0 ? letter->to : letter->from;
@@ -410,14 +414,14 @@ static void check_disappearance(const struct state *state, const struct letter *
     if (!is_done) fail(letter, "is lost");
 }
 
-static void check_letter(const struct state *state, struct letter *letter)
+static void check_letter(const struct state *state, struct letter *letter, bool is_recovery)
 {
     unsigned before = letter->before.posted | letter->before.returned;
     unsigned now = letter->now.posted | letter->now.returned;
-    if (now == 0 && (before != 0 || letter->sent_index == state_index(state)))
+    if (!is_recovery && now == 0 && (before != 0 || letter->sent_index == state_index(state)))
         check_disappearance(state, letter);
     letter->left_inboxes |= before & ~now;
-    if (now == 0) return;
+    if (is_recovery || now == 0) return;
     if (letter->progress == LETTER_UNSENT) fail(letter, "is in an inbox without its commit");
     if (!is_current(letter)) return;
     if (letter->now.posted != 0 && letter->now.returned != 0)
@@ -434,6 +438,17 @@ static void follow_removal(const Brood__KeyRequest *request)
     checks.removed |= BIT(trader_named(name));
 }
 
+/* A recovery may take the sender back to after a return, and the recipient to before it. Both then
+ * have the letter, and a retry of the sender's copy repeats it. */
+static void follow_retry(unsigned trader)
+{
+    EACH_POINTER (struct letter, letter, checks.letters) {
+        bool is_sent = (letter->before.returned & BIT(trader)) != 0 && letter->now.posted != 0;
+        if (is_sent && letter->from != letter->to && letter->returned_era < state_checks_era())
+            letter->is_sent_again = true;
+    }
+}
+
 void inbox_checks_applied(const struct state *state, const Brood__Command *command,
                           const struct apply_result *result)
 {
@@ -446,13 +461,15 @@ void inbox_checks_applied(const struct state *state, const Brood__Command *comma
     if (command->kind_case == BROOD__COMMAND__KIND_INBOX_REQUEST &&
         command->inbox_request->kind == BROOD__INBOX_REQUEST__KIND__DROP)
         checks.dropped = BIT(trader_named(command->inbox_request->name));
+    if (command->kind_case == BROOD__COMMAND__KIND_INBOX_REQUEST &&
+        command->inbox_request->kind == BROOD__INBOX_REQUEST__KIND__RETRY)
+        follow_retry(trader_named(command->inbox_request->name));
     checks.removed |= checks.dropped;
     for (guint i = 0; result->states != NULL && i < result->states->len; i++)
         follow_request(command->report->report->states[i], result->states->pdata[i],
                        state_index(state));
-    if (!is_recovery)
-        EACH_POINTER (struct letter, letter, checks.letters)
-            check_letter(state, letter);
+    EACH_POINTER (struct letter, letter, checks.letters)
+        check_letter(state, letter, is_recovery);
     for (unsigned trader = 0; trader < TRADERS; trader++) {
         follow_record(state, trader, is_recovery);
         check_inbox(state, trader);
