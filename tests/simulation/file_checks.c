@@ -43,6 +43,7 @@ struct promise {
     uint64_t restored_files_id;
     uint64_t requested; /* the contents of a requested restore that no save has followed; else 0 */
     const Brood__FilesCopy *committed; /* the header of its last version, or NULL */
+    uint64_t purged_index;             /* of the last purge before any recovery, or 0 */
 };
 
 static struct {
@@ -314,6 +315,11 @@ void file_checks_forget_history(void)
     files.recoveries++;
 }
 
+bool file_checks_was_purged(const struct child_record *child)
+{
+    return child->copy_epoch != 0 && child->copy_epoch < promise_of(child->name)->purged_index;
+}
+
 /* ---- commands */
 
 /* Once the servers know that saves fail, not even a lost node costs the changes until then. */
@@ -467,6 +473,13 @@ static void follow_creation(const Brood__KeyRequest *request)
     else abandon(name);
 }
 
+static void follow_purge(const Brood__KeyRequest *request)
+{
+    if (request->kind != BROOD__KEY_REQUEST__KIND__PURGE) return;
+    g_autofree char *name = key_name(request->service, request->key);
+    promise_of(name)->purged_index = files.index;
+}
+
 static void count_save(const struct state *state, const Brood__CommitSave *save)
 {
     struct files_owner owner;
@@ -500,6 +513,7 @@ void file_checks_applied(const struct state *state, const Brood__Command *comman
         break;
     case BROOD__COMMAND__KIND_KEY_REQUEST:
         if (is_applied && result->created) follow_creation(command->key_request);
+        if (is_applied) follow_purge(command->key_request);
         break;
     case BROOD__COMMAND__KIND_REPLACE_FILES:
         if (!is_applied) break;

@@ -25,6 +25,8 @@ void file_checks_bound(const struct state *state, const Brood__FilesCopy *copy, 
 void file_checks_power_off(unsigned node);
 /* The state was recovered. From now on, only the versions that the store still has are promised. */
 void file_checks_forget_history(void);
+/* Whether the child's copy was purged in the history that the first recovery has lost. */
+bool file_checks_was_purged(const struct child_record *child);
 /* Call it once for each command. It also collects the objects that the command has released. */
 void file_checks_applied(const struct state *state, const Brood__Command *command,
                          const struct apply_result *result);

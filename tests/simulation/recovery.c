@@ -98,12 +98,14 @@ static void review_store(void *data)
     world_in(SECOND, NULL, review_store, NULL, data);
 }
 
-/* The newest files were only on a node. A loss of power has damaged them there, or they depend on
- * objects that the store has lost. */
+/* The newest files were only on a node. A loss of power has damaged them there, they depend on
+ * objects that the store has lost, or they were purged after the backup. */
 static void give_up_lost_files(const struct child_record *child)
 {
     if (!child_has_unsaved_files(child) || child->rare->restore_error == NULL) return;
-    if (!node_named(child_files_on(child))->disk.has_lost_power && objects_have_survived()) return;
+    if (!node_named(child_files_on(child))->disk.has_lost_power && objects_have_survived() &&
+        !file_checks_was_purged(child))
+        return;
     Brood__Command *command =
         workload_child(child->name, BROOD__CHILD_REQUEST__KIND__MOVE, child_files_on(child));
     MESSAGE_SET(command->child_request, rebind, true);
