@@ -486,8 +486,12 @@ static bool return_to(struct state *state, struct child_record *next, const stru
 {
     g_autofree char *number = g_strdup_printf("%" PRIu64, saved_files_current(next->files).number);
     if (version->number == 0 || version->lost) return false;
+    g_autoptr(stored_state_scope) before = stored_state_ref(next->stored);
     if (!child_restore(state, next, version, state->era.index, false, &(struct fault){0}))
         return false;
+    /* A restore drops the replies in the receipts. Those of the backup's state are still true. */
+    if (stored_state_data_equal(before, next->stored))
+        child_set_stored(next, g_steal_pointer(&before));
     g_autofree char *text = g_strdup_printf(
         "the recovery found its files and its stored state from different moments, so both have "
         "returned to version %" PRIu64 "; version %s has the later %s, until it expires",

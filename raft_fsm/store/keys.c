@@ -260,6 +260,16 @@ static void follow_recovery(const struct state *state, const struct key_table *t
         rare->recovery->unconfirmed = false;
 }
 
+/* A key that has deleted itself can return from the removed ones. Its deletion is then over, and an
+ * agent that saw it would give the process no work. */
+static struct stored_state *stored_of_sleeper(const struct key_record *key)
+{
+    Brood__StoredState message = stored_state_message(key->stored);
+    if (!message.deletes_key) return stored_state_ref(key->stored);
+    message.deletes_key = false;
+    return stored_state_apply(NULL, &message);
+}
+
 struct child_record *key_as_child(const struct state *state, const struct key_record *key)
 {
     const struct key_table *table = table_of_key(state, key->name);
@@ -288,8 +298,7 @@ struct child_record *key_as_child(const struct state *state, const struct key_re
     next->rare->exits_at_once = key->exits_at_once;
     next->has_run = key->has_run && key->release == service->wanted->release;
     bool is_discarded = key->modify_index < table->head->discarded_index;
-    next->stored =
-        is_discarded ? stored_state_without_data(key->stored) : stored_state_ref(key->stored);
+    next->stored = is_discarded ? stored_state_without_data(key->stored) : stored_of_sleeper(key);
     next->inbox = inbox_ref(key->inbox);
     if (is_discarded) {
         g_clear_pointer(&next->rare->conflict_state, message_free);

@@ -567,6 +567,61 @@ START_TEST(the_files_that_belong_to_the_recovered_state_do_not_expire_while_the_
 }
 END_TEST
 
+START_TEST(a_key_that_returns_to_the_files_of_the_backup_keeps_the_replies_in_its_receipts)
+{
+    deploy(web_with(1, ON_DEMAND ",'channel':true"));
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    Brood__Command *write = report_state(state, KEY, "1");
+    Brood__StoredState *change = write->report->report->states[0]->change;
+    change->receipts = g_strdup_printf("%0*datrue\n", RECEIPT_RECORD_SIZE - 1, 9);
+    MESSAGE_SET(change, receipt_total, 1);
+    DO(write);
+    complete(KEY);
+    COPY first = use_with_state("1");
+    back_up();
+    COPY second = use_with_state("2");
+    recover_with(second, second, NULL);
+
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    expect_key(first, NULL);
+    g_autofree char *id = g_strnfill(RECEIPT_ID_SIZE, '0');
+    ck_assert_int_eq(stored_state_find_receipt(state_child(state, KEY)->stored, id).kind,
+                     RECEIPT_REPLY);
+}
+END_TEST
+
+/* The lost history has undone the removal in the first run. The second has no recovery, and its
+ * rollback finds nothing to restore, because both keys have the same data. */
+START_TEST(a_key_that_has_deleted_itself_is_not_deleted_again_when_it_returns)
+{
+    deploy(web_with(1, ON_DEMAND ",'channel':true"));
+    if (_i == 0) message_free(use_on("n1"));
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    DO(report_state(state, KEY, "0"));
+    DO(report_state(state, KEY, "1"));
+    complete(KEY);
+    DO(key_request("a", true));
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    Brood__Command *write = report_state(state, KEY, "1");
+    MESSAGE_SET(write->report->report->states[0]->change, deletes_key, true);
+    DO(write);
+    complete(KEY);
+    back_up();
+    DO(BRING_BACK("a"));
+    if (_i == 0) {
+        COPY latest = use_on("n2");
+        recover_with(NULL, NULL, latest);
+    }
+
+    DO(key_request("a", false));
+    ck_assert(!state_child(state, KEY)->stored->deletes_key);
+}
+END_TEST
+
 START_TEST(a_state_that_was_written_between_two_recoveries_keeps_its_own_files)
 {
     deploy(web_with(1, ON_DEMAND ",'channel':true"));
@@ -724,6 +779,10 @@ Suite *suite_file_adoption(void)
         tests, a_key_whose_objects_are_missing_gets_the_state_of_the_files_that_it_falls_back_to);
     tcase_add_test(tests,
                    the_files_that_belong_to_the_recovered_state_do_not_expire_while_the_key_sleeps);
+    tcase_add_test(tests,
+                   a_key_that_returns_to_the_files_of_the_backup_keeps_the_replies_in_its_receipts);
+    tcase_add_loop_test(tests, a_key_that_has_deleted_itself_is_not_deleted_again_when_it_returns,
+                        0, 2);
     tcase_add_test(tests, a_state_that_was_written_between_two_recoveries_keeps_its_own_files);
     tcase_add_test(tests, files_are_kept_until_their_workload_is_applied_again);
     tcase_add_test(tests, a_key_with_local_files_returns_to_its_directory);
