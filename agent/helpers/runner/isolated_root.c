@@ -107,7 +107,7 @@ static char *resolve(struct plan *plan, const char *path)
 {
     g_autofree char *done = g_strdup("/"), *text = g_strdup(path);
     const char *rest = text;
-    bool is_below_child = false;
+    bool is_below_child = false; /* below its entry in a directory that this child can write */
     for (unsigned links = 0; *(rest += strspn(rest, "/")) != '\0';) {
         g_autofree char *name = g_strndup(rest, strcspn(rest, "/"));
         g_autofree char *next = g_canonicalize_filename(name, done);
@@ -117,7 +117,8 @@ static char *resolve(struct plan *plan, const char *path)
             if (is_below_child && errno != ENOENT) errno = ELOOP;
             return NULL;
         }
-        is_below_child = is_of_child(plan, &status);
+        is_below_child |=
+            is_of_child(plan, &status) && faccessat(AT_FDCWD, done, W_OK, AT_EACCESS) == 0;
         if (!S_ISLNK(status.st_mode)) {
             g_free(done);
             done = g_steal_pointer(&next);
