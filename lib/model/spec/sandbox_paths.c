@@ -122,8 +122,7 @@ static bool holds_unrelated_things(const char *directory)
 
 char *sandbox_program_tree(const char *path, bool is_directory)
 {
-    static const char *const of_executables[] = {"bin",  "sbin", ".bin", "build",
-                                                 "dist", "src",  NULL};
+    static const char *const of_executables[] = {"bin", "sbin", ".bin", NULL};
     g_autofree char *directory = is_directory ? g_strdup(path) : g_path_get_dirname(path);
     if (holds_unrelated_things(directory)) return g_strdup(path);
     g_autofree char *name = g_path_get_basename(directory);

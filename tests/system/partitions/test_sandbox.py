@@ -94,7 +94,7 @@ def test_the_log_names_what_the_spec_mentions_and_a_key_does_not_see(cluster):
     deploy(cluster, tenants.FILE_SERVER, command=command, env=env)
     run(cluster, "start", "files/alice")
     named = re.findall(r"sees the node's '(.*)' only if", run(cluster, "logs", "files/alice"))
-    assert sorted(named) == ["/var/lib/packages", "/var/lib/site"]
+    assert sorted(named) == ["/var/lib/app/node_modules", "/var/lib/packages", "/var/lib/site"]
     assert "sandbox.read_only" in failure_of(
         cluster, "cd", command=["sh", "-c", "cd /var/lib/site"]
     )
