@@ -36,6 +36,7 @@ agent_libagent_a_SOURCES = \
 	agent/isolation/prepared_namespaces.c agent/isolation/prepared_namespaces.h \
 	agent/isolation/system_root.c agent/isolation/system_root.h \
 	agent/isolation/syscall_filter.c agent/isolation/syscall_filter.h \
+	agent/isolation/decide/disk_rules.c agent/isolation/decide/disk_rules.h \
 	agent/isolation/decide/gateway_program.h \
 	agent/isolation/decide/outbound_rules.c agent/isolation/decide/outbound_rules.h \
 	agent/isolation/decide/packets.c agent/isolation/decide/packets.h \

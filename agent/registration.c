@@ -77,6 +77,8 @@ static void describe_platform(const struct agent *agent, Brood__AgentRegistratio
     for (int i = 0; i < WARDEN_RESOURCES; i++)
         if (agent->controllers.limits[i] == WARDEN_NO_FORCE)
             MESSAGE_APPEND(registration, unenforced_limits, g_strdup(warden_resource_name(i)));
+    if (!node_has_quotas(agent->options->data_dir))
+        MESSAGE_APPEND(registration, unenforced_limits, g_strdup("disk"));
 }
 
 void agent_describe_identity(Brood__AgentRegistration *registration,

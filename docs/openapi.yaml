@@ -4780,7 +4780,7 @@ components:
         shutting_down: {"type": "boolean", "description": "As in a report."}
         arch: {"type": "string", "description": "The value of the label `arch`, such as `amd64` or `arm64`."}
         os: {"type": "string", "description": "The value of the label `os`."}
-        unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits for which the node has no cgroup controller: any of `memory`, `cpu` and `pids`."}
+        unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits that the node cannot enforce: `memory`, `cpu` and `pids` without a cgroup controller, and `disk` without quotas."}
         user: {"type": "string", "maxLength": 256, "description": "The agent's own user."}
         isolation_obstacle: {"type": "string", "maxLength": 1024, "description": "Why the agent cannot isolate children. Absent if it can."}
     AgentReport:
@@ -5163,7 +5163,7 @@ components:
         containment: {"type": "string", "enum": ["cgroup", "weak", null], "nullable": true}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
-        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none."}
+        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none. The disk limit is disk:quota, or disk:measured if it applies only while the node's disk is nearly full."}
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again."}
         tried_nodes: {"type": "array", "items": {"type": "string"}, "description": "Nodes on which the child could not start, since it last ran or its spec changed."}
         groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
@@ -5379,6 +5379,7 @@ components:
             missing_data: {"type": "string"}
             data_wait_round: {"type": "integer", "format": "int64"}
             storage_warning: {"type": "string"}
+            disk_mechanism: {"type": "string"}
             denied_calls: {"type": "string"}
             exceeded_limit: {"type": "string"}
         leftovers: {"type": "string"}
@@ -6105,7 +6106,7 @@ components:
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
-        disk_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The space for the files of an isolated child on its node."}
+        disk_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The space for the files of an isolated child on its node. It needs quotas."}
         output_rate_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "nullable": true, "description": "How much output is read per second from stdout, and from stderr. A child that writes more has to wait."}
     ListedChild:
       type: "object"
@@ -6153,7 +6154,7 @@ components:
         containment: {"type": "string", "enum": ["cgroup", "weak", null], "nullable": true}
         create_index: {"type": "integer", "format": "int64"}
         modify_index: {"type": "integer", "format": "int64"}
-        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none."}
+        limits_in_force: {"type": "array", "items": {"type": "string"}, "description": "While the child is alive: the mechanism that enforces each limit, such as memory:cgroup1 or cpu:none. The disk limit is disk:quota, or disk:measured if it applies only while the node's disk is nearly full."}
         failure: {"type": "string", "enum": ["none", "crash", "bad_command", "bad_user", "bad_directory", "bad_artifact", "start_failed", "fenced", "lost", "start_timeout", "health", "out_of_memory", "port_taken", "stop_timeout", "interrupted", "data_missing", "time_limit", "unfinished", "hook", null], "nullable": true, "description": "The failure class of the reason; null if the child runs, or is being started again."}
         tried_nodes: {"type": "array", "items": {"type": "string"}, "description": "Nodes on which the child could not start, since it last ran or its spec changed."}
         groups: {"type": "array", "items": {"type": "string"}, "description": "Groups from the spec and groups joined at run time."}
@@ -6448,7 +6449,7 @@ components:
         children: {"type": "integer", "format": "int64"}
         version: {"type": "string"}
         containment: {"type": "string", "enum": ["cgroup", "weak"]}
-        unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits that the node cannot enforce, because it has no cgroup controller for them: any of `memory`, `cpu` and `pids`."}
+        unenforced_limits: {"type": "array", "items": {"type": "string"}, "description": "The limits that the node cannot enforce: `memory`, `cpu` and `pids` without a cgroup controller, and `disk` without quotas."}
         boot_id: {"type": "string"}
         session: {"type": "integer", "format": "int64"}
         create_index: {"type": "integer", "format": "int64"}
@@ -7558,7 +7559,7 @@ components:
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
-        disk_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The space for the files of an isolated child on its node."}
+        disk_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The space for the files of an isolated child on its node. It needs quotas."}
         output_rate_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 1099511627776, "nullable": true, "description": "How much output is read per second from stdout, and from stderr. A child that writes more has to wait."}
     StoredLogLimits:
       type: "object"

@@ -367,9 +367,10 @@ function describeLimits(limits, inForce) {
     memory: limits.memory_bytes && `${formatNumber(limits.memory_bytes / 2 ** 20)} MiB of memory`,
     cpu: limits.cpu_millis && `${limits.cpu_millis / 1000} processors`,
     pids: limits.pids && `${formatNumber(limits.pids)} processes`,
+    disk: limits.disk_bytes && `${formatNumber(limits.disk_bytes / 2 ** 20)} MiB of disk`,
     nofile: limits.nofile && `${formatNumber(limits.nofile)} open files`,
   };
-  const labels = {none: ' (not enforced on this node)'};
+  const labels = {none: ' (not enforced on this node)', measured: ' (no quota)'};
   return Object.entries(parts)
              .filter(([, text]) => text)
              .map(([name, text]) => text + (by[name] ? labels[by[name]] ?? ` (${by[name]})` : ''))

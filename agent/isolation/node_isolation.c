@@ -1,4 +1,6 @@
 #include "agent/isolation/node_isolation.h"
+#include "lib/base/files/user_quotas.h"
+#include <glib.h>
 #include <linux/capability.h>
 #include <stdint.h>
 #include <sys/syscall.h>
@@ -13,4 +15,10 @@ const char *node_isolation_obstacle(void)
     if (syscall(SYS_capget, &header, sets) != 0 || (sets[0].effective & needed) != needed)
         return "the agent lacks CAP_SYS_ADMIN, CAP_NET_ADMIN or CAP_SYS_PTRACE";
     return NULL;
+}
+
+bool node_has_quotas(const char *data_dir)
+{
+    g_autofree char *path = g_build_filename(data_dir, "data", NULL);
+    return user_quotas_are_enforced(path);
 }

@@ -5,5 +5,8 @@
 /* Returns why this agent cannot isolate children, as a static text; or NULL if it can. Any
  * thread. */
 const char *node_isolation_obstacle(void);
+/* Whether the data directories of the children of the agent at `data_dir` have quotas. Any thread.
+ */
+bool node_has_quotas(const char *data_dir);
 
 #endif

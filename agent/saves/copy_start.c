@@ -12,7 +12,9 @@
 #include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
+#include "lib/base/files/ownership.h"
 #include "lib/base/files/tenancy.h"
+#include "lib/base/files/user_quotas.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/key_files.h"
@@ -119,6 +121,16 @@ static Brood__CopyRecord *aside_record_new(const struct copy_job *job)
     return record;
 }
 
+/* The key can neither see nor delete files that are set aside, so they must not use its quota. */
+static void release_quota(const char *path)
+{
+    if (!user_quotas_are_enforced(path)) return;
+    autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (directory < 0 || !ownership_change(directory, &(struct ownership){.holder = "set-aside"}))
+        g_warning("files that were set aside still count towards a quota path=%s: %s", path,
+                  g_strerror(errno));
+}
+
 /* The number is not the index at which the key was created, which names its files in use. */
 static bool set_aside(struct copy_job *job, GError **error)
 {
@@ -141,6 +153,7 @@ static bool set_aside(struct copy_job *job, GError **error)
         return false;
     }
     g_warning("files with unsaved changes were set aside name=%s path=%s", job->name, aside);
+    release_quota(aside);
     g_free(job->aside_name);
     message_free(job->aside_record);
     job->aside_name = g_steal_pointer(&name);

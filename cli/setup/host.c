@@ -9,6 +9,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/new_file.h"
+#include "lib/base/files/user_quotas.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/spec.h"
 #include "lib/tls/issue.h"
@@ -428,6 +429,17 @@ static void warn_about_users(const struct host *host)
               stderr);
 }
 
+static void warn_about_quotas(const struct host *host)
+{
+    g_autofree char *path = g_build_filename(host->agent.data_dir, "data", NULL);
+    if (geteuid() != 0 || user_quotas_are_enforced(path)) return;
+    fprintf(stderr,
+            "warning: %s has no quotas, so disk limits apply only while its disk is nearly full; "
+            "before tenants run their own code, mount it with 'usrquota' (see \"Disk quotas\" in "
+            "the installation guide)\n",
+            host->agent.data_dir);
+}
+
 static bool set_labels(struct host *host, GError **error)
 {
     struct daemon *agent = &host->agent;
@@ -456,6 +468,7 @@ bool host_configure(struct host *host, bool with_server, const char *peer, GErro
     set_credentials(&host->agent);
     if (!set_labels(host, error)) return false;
     warn_about_users(host);
+    warn_about_quotas(host);
     if (!with_server) return true;
     daemon_set(&host->server, "name", host->name);
     if (daemon_has(&host->server, "bootstrap-expect") && host->self == NULL)

@@ -92,7 +92,7 @@ ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
     "limit")
 ROW(LIMIT_EXCEEDED, WARNING, CHILD,
     "A child has reached one of its limits in the last five minutes",
-    "raise the limit, or stop or remove the child; other children are not affected")
+    "raise the limit, or stop or remove the child")
 ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library", "brood restart {}")
 ROW(OUTDATED_SECRET, WARNING, CHILD, "A child runs with an outdated or discarded secret",
     "brood restart {}")

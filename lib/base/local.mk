@@ -41,6 +41,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/files/descriptor_passing.c lib/base/files/descriptor_passing.h \
 	lib/base/files/descriptor_table.h \
 	lib/base/files/disk_space.h \
+	lib/base/files/user_quotas.c lib/base/files/user_quotas.h \
 	lib/base/files/tenancy.c lib/base/files/tenancy.h \
 	lib/base/files/folder.c lib/base/files/folder.h \
 	lib/base/files/directory_files.c lib/base/files/directory_files.h \

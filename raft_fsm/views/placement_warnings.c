@@ -1,4 +1,5 @@
 #include "raft_fsm/views/placement_warnings.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/base/size_text.h"
 #include "lib/model/spec/constraint.h"
@@ -14,11 +15,15 @@
 
 /* Bounds the work for each spec. A running child is reported as a problem in any case. */
 #define LACKING_NODES_MAX 16
+#define QUOTAS_REMEDY                                                                              \
+    "mount the agent's data directory with 'usrquota' (see \"Disk quotas\" in the installation "   \
+    "guide)"
 
 void node_survey_clear(struct node_survey *survey)
 {
     g_clear_pointer(&survey->labels, g_hash_table_unref);
     g_clear_pointer(&survey->lacking_limits, g_ptr_array_unref);
+    g_clear_pointer(&survey->lacking_quotas, g_ptr_array_unref);
     g_clear_pointer(&survey->lacking_isolation, g_ptr_array_unref);
 }
 
@@ -29,12 +34,18 @@ static bool survey_nodes(struct node_survey *survey)
     if (survey->labels != NULL) return true;
     survey->labels = g_hash_table_new(g_str_hash, g_str_equal);
     survey->lacking_limits = g_ptr_array_new();
+    survey->lacking_quotas = g_ptr_array_new();
     survey->lacking_isolation = g_ptr_array_new();
     for (struct node_cursor at = {0}; state_next_node(survey->state, &at);) {
         const Brood__AgentRegistration *node = at.node->registration;
         for (size_t i = 0; i < node->n_labels; i++)
             g_hash_table_add(survey->labels, node->labels[i]->key);
-        if (node->n_unenforced_limits > 0 && !node_is_gone(at.node) &&
+        bool lacks_quotas =
+            strings_contain(node->unenforced_limits, node->n_unenforced_limits, "disk");
+        if (lacks_quotas && !node_is_gone(at.node) &&
+            survey->lacking_quotas->len < LACKING_NODES_MAX)
+            g_ptr_array_add(survey->lacking_quotas, (void *)at.node);
+        if (node->n_unenforced_limits > (lacks_quotas ? 1 : 0) && !node_is_gone(at.node) &&
             survey->lacking_limits->len < LACKING_NODES_MAX)
             g_ptr_array_add(survey->lacking_limits, (void *)at.node);
         if ((node->isolation_obstacle != NULL || !registration_is_secured(node)) &&
@@ -197,6 +208,29 @@ static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec
     }
 }
 
+/* Names the first node on which nothing would fail a write at the disk limit. */
+static void check_quotas(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
+                         GPtrArray *warnings)
+{
+    if (isolation_limits(spec, is_key && isolation_is_wanted(spec, true)).disk_bytes == 0) return;
+    if (!is_key) {
+        add_once(warnings, g_strdup("its disk limit applies only while a node's disk is nearly "
+                                    "full, because only the keys of a service get quotas"));
+        return;
+    }
+    if (!survey_nodes(survey)) return;
+    EACH_POINTER (const struct node_record, node, survey->lacking_quotas) {
+        if (!isolation_applies(spec, true, node->registration) ||
+            node_unmet_constraint(node, spec) != NULL)
+            continue;
+        g_ptr_array_add(warnings, g_strdup_printf("'%s' has no quotas, so the disk limit applies "
+                                                  "there only while the disk is nearly full; "
+                                                  "%s",
+                                                  node->name, QUOTAS_REMEDY));
+        return;
+    }
+}
+
 /* Why the child is not isolated on this node, or does not start there. For g_free; or NULL. */
 static char *describe_lack_of_isolation(const struct node_record *node,
                                         const Brood__ChildSpec *spec, bool is_key)
@@ -243,6 +277,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
                                         size_text(needed).text,
                                         size_text(survey->most_memory_bytes).text));
     check_enforcement(survey, spec, is_key, found);
+    check_quotas(survey, spec, is_key, found);
     check_isolation(survey, spec, is_key, found);
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));

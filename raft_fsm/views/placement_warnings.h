@@ -12,7 +12,8 @@ struct node_survey {
     /* Names that the same request creates: a set of char *, borrowed; or NULL. */
     GHashTable *planned;
     GHashTable *labels;
-    GPtrArray *lacking_limits;    /* some of the nodes that cannot enforce every limit */
+    GPtrArray *lacking_limits;    /* some of the nodes that lack a cgroup controller */
+    GPtrArray *lacking_quotas;    /* some of those that lack quotas */
     GPtrArray *lacking_isolation; /* some of those that do not isolate by default */
     uint64_t most_memory_bytes;
 };

@@ -47,6 +47,12 @@ const char *node_isolation_obstacle(void)
     return "the kernel is simulated";
 }
 
+bool node_has_quotas(const char *data_dir)
+{
+    (void)data_dir;
+    return true;
+}
+
 void logs_detach_all(struct logs *logs)
 {
     (void)logs;

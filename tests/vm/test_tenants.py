@@ -2,6 +2,8 @@
 may not have."""
 
 import json
+import pathlib
+import re
 import shlex
 
 import pytest
@@ -24,16 +26,31 @@ ip -n lan route add default dev lan1
 ip route add {tenants.PRIVATE_ADDRESS} dev lan0
 systemd-run ip netns exec lan python3 -m http.server 80
 """
-WITH_QUOTAS = """
-systemctl stop brood-agent
-modprobe quota_v2
-truncate -s 512M /root/data.img
-mkfs.ext4 -q -O quota /root/data.img
-mkdir -p /var/lib/brood-agent/data
-mount -o loop,usrquota /root/data.img /var/lib/brood-agent/data
-chmod 711 /var/lib/brood-agent/data
-systemctl start brood-agent
-"""
+ROOT = pathlib.Path(__file__).parents[2]
+# Like most programs, it writes a few files when it starts.
+WRITES_AT_START = 'd=$(mktemp -dp .) && head -c 20K /dev/zero >$d/log && exec "$@"'
+
+
+def quota_commands():
+    """Those of the installation guide, which the tutorial repeats."""
+    guide = (ROOT / "docs/guides/installing.md").read_text().split("## Disk quotas")[1]
+    commands = re.search(r"(^    .*\n)+", guide, re.MULTILINE)[0]
+    assert commands in (ROOT / "docs/tutorials/production.md").read_text()
+    return commands.replace("50G", "512M")
+
+
+def enable_quotas(cluster):
+    """The guest has joined already, so its agent's files move to the new file system."""
+    cluster.guest.run(
+        f"""set -e
+        systemctl stop brood-agent
+        mv /var/lib/brood-agent /root/before
+        {quota_commands()}
+        cp -a /root/before/. /var/lib/brood-agent
+        systemctl start brood-agent"""
+    )
+    cluster.wait("the node has quotas", lambda: not cluster.node("guest")["unenforced_limits"])
+    cluster.wait("the node is ready", lambda: " ready " in cluster.guest.run("brood node ls"))
 
 
 def attempt(cluster, key, script):
@@ -114,14 +131,39 @@ def test_a_tenant_exhausts_each_limit_in_turn(cluster):
 
 
 @pytest.mark.timeout(1800)
-def test_a_quota_enforces_the_disk_limit_at_once(cluster):
-    cluster.guest.run(WITH_QUOTAS)
-    cluster.wait("the node is ready", lambda: " ready " in cluster.guest.run("brood node ls"))
-    go_public(cluster, tenants.FILE_SERVER | {"limits": {"disk_bytes": 8 << 20}})
+def test_a_quota_fails_the_write_but_never_the_start(cluster):
+    enable_quotas(cluster)
+    spec = tenants.FILE_SERVER | {"limits": {"disk_bytes": 8 << 20}}
+    spec["command"] = ["/bin/sh", "-c", WRITES_AT_START, "sh", *spec["command"]]
+    go_public(cluster, spec)
     mallory = cluster.child("files/mallory")
+    assert "disk:quota" in mallory["limits_in_force"]
     refusal = attempt(cluster, "mallory", "for n in 1 2 3; do head -c 3M /dev/zero >$HOME/$n; done")
     assert "quota exceeded" in refusal.stderr
     await_problem(cluster, "disk limit of 8 MiB")
     shell(cluster, "alice", "head -c 3M /dev/zero >$HOME/1")
     shell(cluster, "mallory", "rm $HOME/1; echo more >$HOME/more")
     cluster.expect_undisturbed(mallory)
+
+    def restart():
+        assert cluster.run("restart", "files/mallory", timeout=300).returncode == 0
+        assert serves(cluster, "mallory")
+
+    # It uses up the blocks and the inodes, and then each allowance.
+    fill = "cat /dev/zero >>big || :; d=$(mktemp -up .); n=0; while true >$d$n; do n=$((n+1)); done"
+    for _ in range(3):
+        attempt(cluster, "mallory", fill)
+        assert "quota exceeded" in attempt(cluster, "mallory", "head -c 1M /dev/zero >>big").stderr
+        restart()
+    assert int(shell(cluster, "mallory", "du -sm . | cut -f1")) <= 8 + 4
+
+    # The saved files, which exceed a lowered limit, are restored.
+    assert cluster.run("stop", "files/mallory", timeout=300).returncode == 0
+    cluster.deploy(**spec | {"limits": {"disk_bytes": 1 << 20}})
+    cluster.guest.run("rm -r /var/lib/brood-agent/data/*mallory*")
+    assert cluster.run("start", "files/mallory", timeout=300).returncode == 0
+    assert serves(cluster, "mallory")
+    shell(cluster, "mallory", "test -s big; rm -r -- *")
+    cluster.wait(
+        "it can write", lambda: attempt(cluster, "mallory", "seq 99999 >a").returncode == 0
+    )

@@ -1,5 +1,5 @@
 #include "agent/helpers/runner/disk_usage.h"
-#include "agent/helpers/runner/descendants.h"
+#include "agent/isolation/decide/disk_rules.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/proc.h"
 #include <dirent.h>
@@ -20,39 +20,33 @@ struct disk_walk {
     guint next_root;
     GPtrArray *open;     /* DIR, the deepest last */
     GHashTable *counted; /* the inodes (gint64) of files that may be found twice */
+    GArray *processes;
     uint64_t entries_max;
-    bool with_deleted;
     unsigned descriptors; /* that have been examined */
     pid_t scanned_thread; /* whose descriptors were examined last */
-    struct disk_usage usage;
+    uint64_t bytes;
+    uint64_t entries; /* UINT64_MAX if the files cannot be measured */
 };
 
-struct disk_walk *disk_walk_new(const GArray *roots, uint64_t entries_max, bool with_deleted)
+struct disk_walk *disk_walk_new(const GArray *roots, uint64_t entries_max, GArray *processes)
 {
     struct disk_walk walk = {.roots = roots,
                              .open = g_ptr_array_new(),
                              .counted =
                                  g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL),
                              .entries_max = entries_max,
-                             .with_deleted = with_deleted};
+                             .processes = processes};
     return g_memdup2(&walk, sizeof walk);
-}
-
-static void add_saturating(uint64_t *sum, uint64_t amount)
-{
-    *sum += MIN(amount, UINT64_MAX - *sum);
 }
 
 static void count(struct disk_walk *walk, const struct stat *status)
 {
-    uint64_t allocated = (uint64_t)status->st_blocks * BLOCK_BYTES;
-    uint64_t bytes = MAX((uint64_t)status->st_size, allocated);
+    uint64_t bytes = (uint64_t)status->st_blocks * BLOCK_BYTES;
     gint64 inode = (gint64)status->st_ino;
     if (S_ISREG(status->st_mode) && status->st_nlink != 1) {
         if (!g_hash_table_add(walk->counted, g_memdup2(&inode, sizeof inode))) bytes = 0;
     }
-    add_saturating(&walk->usage.bytes, MAX(bytes, DISK_USAGE_ENTRY_BYTES));
-    add_saturating(&walk->usage.hole_bytes, bytes - MIN(bytes, allocated));
+    walk->bytes += MAX(bytes, DISK_ENTRY_BYTES);
 }
 
 /* Returns NULL if the directory cannot be opened. */
@@ -67,12 +61,12 @@ static DIR *open_directory(int parent, const char *name)
 static void descend(struct disk_walk *walk, int parent, const char *name)
 {
     if (walk->open->len == DEPTH_MAX) {
-        walk->usage.entries = UINT64_MAX;
+        walk->entries = UINT64_MAX;
         return;
     }
     DIR *directory = open_directory(parent, name);
     if (directory != NULL) g_ptr_array_add(walk->open, directory);
-    else if (errno == EMFILE) walk->usage.entries = UINT64_MAX;
+    else if (errno == EMFILE) walk->entries = UINT64_MAX;
 }
 
 static void ascend(struct disk_walk *walk)
@@ -83,7 +77,7 @@ static void ascend(struct disk_walk *walk)
 /* Returns false at the end. */
 static bool advance(struct disk_walk *walk)
 {
-    if (walk->usage.entries > walk->entries_max) return false;
+    if (walk->entries > walk->entries_max) return false;
     if (walk->open->len == 0) {
         if (walk->next_root == walk->roots->len) return false;
         descend(walk, g_array_index(walk->roots, int, walk->next_root++), ".");
@@ -98,7 +92,7 @@ static bool advance(struct disk_walk *walk)
     }
     if (g_str_equal(entry->d_name, ".") || g_str_equal(entry->d_name, "..")) return true;
     if (fstatat(dirfd(directory), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) != 0) return true;
-    walk->usage.entries += 1;
+    walk->entries += 1;
     count(walk, &status);
     if (S_ISDIR(status.st_mode)) descend(walk, dirfd(directory), entry->d_name);
     return true;
@@ -120,7 +114,7 @@ static void count_deleted_files(struct disk_walk *walk, pid_t pid, const char *l
     if (directory == NULL) return;
     for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
         if (++walk->descriptors > DESCRIPTORS_MAX) {
-            walk->usage.entries = UINT64_MAX;
+            walk->entries = UINT64_MAX;
             break;
         }
         struct stat status;
@@ -141,25 +135,24 @@ static void count_deleted_files_of_thread(pid_t thread, void *data)
     count_deleted_files(walk, thread, "map_files");
 }
 
-static void count_all_deleted_files(struct disk_walk *walk)
-{
-    g_autoptr(GArray) pids = descendants_of(getpid());
-    EACH_ELEMENT (const pid_t, pid, pids)
-        proc_each_thread(*pid, count_deleted_files_of_thread, walk);
-}
-
-bool disk_walk_step(struct disk_walk *walk, struct disk_usage *usage)
+bool disk_walk_step(struct disk_walk *walk, uint64_t *bytes)
 {
     bool has_more = true;
     for (unsigned i = 0; has_more && i < ENTRIES_PER_STEP; i++)
         has_more = advance(walk);
     if (has_more) return false;
+    EACH_ELEMENT (const pid_t, pid, walk->processes)
+        proc_each_thread(*pid, count_deleted_files_of_thread, walk);
+    *bytes = walk->entries > walk->entries_max ? UINT64_MAX : walk->bytes;
+    return true;
+}
+
+void disk_walk_free(struct disk_walk *walk)
+{
     while (walk->open->len > 0)
         ascend(walk);
-    if (walk->with_deleted) count_all_deleted_files(walk);
-    *usage = walk->usage;
     g_ptr_array_unref(walk->open);
     g_hash_table_unref(walk->counted);
+    g_array_unref(walk->processes);
     g_free(walk);
-    return true;
 }

@@ -42,7 +42,7 @@ struct exec_context {
     int warden;               /* a pidfd, for the node's namespaces; else -1 */
     int mount_changes;        /* has POLLPRI when etc_files_cover may have work; else -1 */
     struct rlimit open_files; /* of the child, with `warden` */
-    uint64_t file_size_limit; /* its RLIMIT_FSIZE; UINT64_MAX: none */
+    uint64_t file_size_limit; /* the soft RLIMIT_FSIZE of a new process; UINT64_MAX: none */
 };
 
 /* exec_context.c. Borrows `request`, and lasts as long as the process. */

@@ -21,9 +21,8 @@
 #include <unistd.h>
 
 #define NAMESPACES (CLONE_NEWNET | CLONE_NEWIPC | CLONE_NEWCGROUP)
-/* Has the RLIMIT_FSIZE of the child's processes. It is written last, so it also shows that the
- * sandbox is complete. */
-#define FILE_SIZE_FILE ISOLATION_DIRECTORY "/file-size-limit"
+/* It is created last, and shows that the sandbox is complete. */
+#define READY_MARK ISOLATION_DIRECTORY "/ready"
 #define PLAIN (MS_NOSUID | MS_NOEXEC | MS_NODEV)
 
 /* Runtimes read their limits in /sys/fs/cgroup, and the node's cgroups would name all other
@@ -75,10 +74,8 @@ bool isolation_finish(struct exec_context *context, struct start_failure *failur
     if (!mount_kernel_file_systems(failure)) return false;
     if (!etc_files_cover(context, failure)) return false;
     context->mount_changes = proc_open(PROC_SELF, "mountinfo", O_RDONLY);
-    /* A symbolic link appears together with its content. */
-    g_autofree char *limit = g_strdup_printf("%" G_GUINT64_FORMAT, context->file_size_limit);
-    if (symlink(limit, FILE_SIZE_FILE) == 0) return true;
-    return exec_context_fail(failure, "isolation: cannot write " FILE_SIZE_FILE);
+    if (mkdir(READY_MARK, 0700) == 0) return true;
+    return exec_context_fail(failure, "isolation: cannot create " READY_MARK);
 }
 
 bool isolation_leave(const struct exec_context *context, struct start_failure *failure)
@@ -107,7 +104,7 @@ bool isolation_join(const struct view *view, pid_t runner, struct start_failure 
 {
     static const char *const controllers[] = {"memory", "pids", "cpu"};
     struct stat status;
-    if (fstatat(view->root, &FILE_SIZE_FILE[1], &status, AT_SYMLINK_NOFOLLOW) != 0)
+    if (fstatat(view->root, &READY_MARK[1], &status, AT_SYMLINK_NOFOLLOW) != 0)
         return exec_context_fail(failure, "the child's sandbox is not ready");
     for (size_t i = 0; i < G_N_ELEMENTS(controllers); i++)
         if (!join_cgroup1(runner, controllers[i]))
@@ -119,12 +116,12 @@ bool isolation_join(const struct view *view, pid_t runner, struct start_failure 
 
 /* ---------------------------------------------------------------- each process */
 
-static bool lower_limit(int resource, rlim_t most)
+static bool limit_file_size(uint64_t bytes)
 {
     struct rlimit limit;
-    if (getrlimit((unsigned)resource, &limit) != 0) return false;
-    limit = (struct rlimit){MIN(limit.rlim_cur, most), MIN(limit.rlim_max, most)};
-    return setrlimit((unsigned)resource, &limit) == 0;
+    if (getrlimit(RLIMIT_FSIZE, &limit) != 0) return false;
+    limit.rlim_cur = MIN(limit.rlim_cur, bytes);
+    return setrlimit(RLIMIT_FSIZE, &limit) == 0;
 }
 
 static bool sets_core_limit(const Brood__ChildSpec *spec)
@@ -136,15 +133,12 @@ static bool sets_core_limit(const Brood__ChildSpec *spec)
 
 bool isolation_limit_files(const struct exec_context *context, struct start_failure *failure)
 {
-    g_autofree char *text = g_file_read_link(FILE_SIZE_FILE, NULL);
-    if (text == NULL) return exec_context_fail(failure, "the child's sandbox is not ready");
-    uint64_t limit = g_ascii_strtoull(text, NULL, 10);
-    if (limit == UINT64_MAX) return true;
-    /* A write then fails, as it does with a quota, instead of killing the process. */
+    if (spec_limits(context->spec).disk_bytes == 0) return true;
+    /* If disk_limit.c restrains the child, a write must fail instead of killing the process. */
     signal(SIGXFSZ, SIG_IGN);
     /* The node's handler would store core dumps outside of the child's directories. */
-    if (lower_limit(RLIMIT_FSIZE, limit) &&
-        (sets_core_limit(context->spec) || lower_limit(RLIMIT_CORE, 0)))
+    if (limit_file_size(context->file_size_limit) &&
+        (sets_core_limit(context->spec) || setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0}) == 0))
         return true;
     return exec_context_fail(failure, "cannot limit the size of files");
 }

@@ -6,6 +6,9 @@ brood_runner_SOURCES = \
 	agent/helpers/runner/descendants.c agent/helpers/runner/descendants.h \
 	agent/helpers/runner/directories.c \
 	agent/helpers/runner/directory_paths.c agent/helpers/runner/directory_paths.h \
+	agent/helpers/runner/child_processes.c agent/helpers/runner/child_processes.h \
+	agent/helpers/runner/disk_limit.c agent/helpers/runner/disk_limit.h \
+	agent/helpers/runner/disk_quota.c agent/helpers/runner/disk_quota.h \
 	agent/helpers/runner/disk_usage.c agent/helpers/runner/disk_usage.h \
 	agent/helpers/runner/limit_watch.c agent/helpers/runner/limit_watch.h \
 	agent/helpers/runner/port_relay.c agent/helpers/runner/port_relay.h \

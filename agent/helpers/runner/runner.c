@@ -1,4 +1,5 @@
 #include "agent/helpers/runner/runner.h"
+#include "agent/helpers/runner/child_processes.h"
 #include "agent/helpers/runner/denied_calls.h"
 #include "agent/helpers/runner/descendants.h"
 #include "agent/helpers/runner/state_marks.h"
@@ -217,12 +218,18 @@ void runner_report(struct runner *runner)
 /* A text that the socket has no room for is dropped. One about a lasting condition is repeated. */
 static void enforce_limits(struct runner *runner)
 {
-    g_autofree char *exceeded = NULL;
-    bool must_restart = limit_watch_run(runner->limits, &exceeded);
+    g_autofree char *exceeded = limit_watch_run(runner->limits);
     Brood__RunnerReport envelope = BROOD__RUNNER_REPORT__INIT;
     envelope.exceeded_limit = exceeded;
     if (exceeded != NULL) runner_send(runner, &envelope);
-    if (must_restart && !runner->context.is_cleaning_up) descendants_signal(getpid(), SIGKILL);
+    if (!limit_watch_demands_kill(runner->limits) || runner->context.is_cleaning_up) return;
+    if (exceeded != NULL && !runner->report.has_failure) {
+        exec_context_log("%s", exceeded);
+        MESSAGE_SET(&runner->report, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
+        runner->report.reason = g_steal_pointer(&exceeded);
+        runner_report(runner);
+    }
+    child_processes_kill(runner->context.request);
 }
 
 static void cover_etc_files(const struct runner *runner)
@@ -261,7 +268,8 @@ static void await_sources(struct runner *runner, struct pollfd sources[static SO
 {
     struct pollfd *of_network = sources + NETWORK_SOURCES;
     for (uint64_t now_ms = clock_boot_ms(); now_ms < until_ms; now_ms = clock_boot_ms()) {
-        uint64_t due_ms = runner->limits != NULL ? limit_watch_due_ms(runner->limits) : UINT64_MAX;
+        bool is_watching = runner->limits != NULL && runner->context.is_made;
+        uint64_t due_ms = is_watching ? limit_watch_due_ms(runner->limits) : UINT64_MAX;
         uint64_t wait_ms = MIN(until_ms, MAX(due_ms, now_ms)) - now_ms;
         if (runner->network != NULL) private_network_sources(runner->network, of_network);
         poll(sources, runner->network != NULL ? SOURCES : NETWORK_SOURCES,

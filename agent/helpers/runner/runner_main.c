@@ -192,7 +192,9 @@ static bool prepare_isolation(struct runner *runner, struct start_failure *failu
     }
     if (context->request->cleanup_only) return true;
     runner->limits = limit_watch_open(context, failure);
-    return runner->limits != NULL;
+    if (runner->limits == NULL) return false;
+    runner->report.disk_mechanism = (char *)limit_watch_disk_mechanism(runner->limits);
+    return true;
 }
 
 /* The marks say which storage each directory is on, and that shows only outside of the sandbox. */

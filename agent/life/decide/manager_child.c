@@ -777,4 +777,14 @@ void limits_in_force_set(Brood__ChildStatus *status, const uint8_t limits[WARDEN
         MESSAGE_APPEND(status, limits_in_force,
                        g_strdup_printf("%s:%s", warden_resource_name(i), force_name(limits[i])));
     }
+    limits_in_force_add_disk(status);
+}
+
+void limits_in_force_add_disk(Brood__ChildStatus *status)
+{
+    if (status->runner == NULL || status->runner->disk_mechanism == NULL) return;
+    EACH_REPEATED (const char, limit, status, limits_in_force)
+        if (g_str_has_prefix(limit, "disk:")) return;
+    MESSAGE_APPEND(status, limits_in_force,
+                   g_strconcat("disk:", status->runner->disk_mechanism, NULL));
 }

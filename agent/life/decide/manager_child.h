@@ -175,6 +175,8 @@ struct child *child_from_record(const Brood__AgentRecord *record, bool same_boot
 
 /* Replaces status->limits_in_force: "memory:cgroup1" …, one for each limit that was asked for. */
 void limits_in_force_set(Brood__ChildStatus *status, const uint8_t limits[WARDEN_RESOURCES]);
+/* Adds the mechanism of the disk limit, once the runner has reported it. */
+void limits_in_force_add_disk(Brood__ChildStatus *status);
 void limits_in_force_clear(Brood__ChildStatus *status);
 
 #endif

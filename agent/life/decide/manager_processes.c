@@ -152,6 +152,7 @@ static bool step_runner(struct manager *manager, struct child *child,
     /* The marks must outlive this report, which the next start replaces. */
     if (report->n_marks > 0) DATA_MARKS_COPY(status, report);
     if (child->state != CHILD_STARTING && child->state != CHILD_RUNNING) return true;
+    limits_in_force_add_disk(status);
     if (report->has_failure) {
         child_record_failing(child, report->failure, report->reason != NULL ? report->reason : "");
         manager_enter(manager, child, LIFE_UNHEALTHY);

@@ -7,6 +7,7 @@ import http.server
 import json
 import os
 import pathlib
+import re
 import socket
 import threading
 
@@ -338,28 +339,59 @@ def test_a_tenant_that_reaches_a_limit_is_named_and_harms_no_other(cluster, limi
     assert cluster.child("files/alice")["pid"] == alice["pid"]
 
 
-def test_a_key_above_its_disk_limit_can_write_again_after_it_has_deleted_files(cluster):
-    def restart_after(script):
-        before = cluster.child("files/mallory")["fence"]
-        attempt(cluster, "files/mallory", script)
-        wait_until("it is restarted", lambda: cluster.child("files/mallory")["fence"] > before, 30)
-        assert serves(cluster, "mallory")
+def await_limit(cluster, words):
+    wait_until(f"a problem says '{words}'", lambda: words in str(exceeded_limits(cluster)), 60)
 
-    go_public(cluster, limits={"disk_bytes": 4 << 20})
+
+def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_disk(cluster):
+    def can_write(key, size):
+        return attempt(cluster, f"files/{key}", f"head -c {size} /dev/zero >new").returncode == 0
+
+    data = cluster.home("n1") / "agent/data"
+    data.mkdir(exist_ok=True)
+    call("mount", "-t", "tmpfs", "-o", "mode=711,size=320m", "none", str(data))
+    spec = tenants.FILE_SERVER | {"limits": {"disk_bytes": 4 << 20}}
     assert (
-        "unsupported"
-        in attempt(cluster, "files/mallory", "touch $HOME/x; fallocate -n -l 1G $HOME/x").stderr
+        "has no quotas"
+        in cluster.run("apply", "--dry-run", "-f", "-", stdin=json.dumps(spec)).stderr
     )
-    restart_after("head -c 9M /dev/zero >$HOME/big")
-    assert shell(cluster, "files/mallory", "stat -c %s $HOME/big") == str(4 << 20)
-    assert attempt(cluster, "files/mallory", "echo more >$HOME/more").returncode != 0
-    restart_after("rm $HOME/big")
-    shell(cluster, "files/mallory", "echo more >$HOME/more")
+    go_public(cluster, spec)
+    alice, mallory = cluster.child("files/alice"), cluster.child("files/mallory")
+    assert "disk:measured" in mallory["limits_in_force"]
+    assert (
+        "unsupported" in attempt(cluster, "files/mallory", "touch x; fallocate -n -l 1G x").stderr
+    )
 
-    attempt(cluster, "files/mallory", "cd $HOME; mkdir -p $(printf 'd/%.0s' $(seq 600))")
-    wait_until(
-        "it does not start", lambda: "nested too deeply" in str(cluster.child("files/mallory")), 30
-    )
+    shell(cluster, "files/mallory", "head -c 9M /dev/zero >big; truncate -s 1T sparse")
+    await_limit(cluster, "not enforced without quotas")
+    assert can_write("mallory", "2M")
+
+    assert "too large" in attempt(cluster, "files/mallory", "cat /dev/zero >big").stderr
+    await_limit(cluster, "only files of up to 1 MiB")
+    assert can_write("alice", "2M") and can_write("mallory", "100K")
+    assert cluster.child("files/mallory")["pid"] == mallory["pid"]
+
+    # Neither small files nor a higher soft limit get around it.
+    grow = "for n in $(seq 9999); do ulimit -Sf unlimited; head -c 1M /dev/zero >$n || :; sleep .02; done"
+    attempt(cluster, "files/mallory", grow)
+    wait_until("it restarts", lambda: cluster.child("files/mallory")["pid"] != mallory["pid"], 60)
+    assert serves(cluster, "mallory") and can_write("alice", "2M")
+    assert "was killed because it kept growing" in run(cluster, "logs", "files/mallory")
+    limits = pathlib.Path(f"/proc/{cluster.child('files/mallory')['pid']}/limits")
+    assert str(1 << 20) in re.search("Max file size.*", limits.read_text())[0]
+
+    shell(cluster, "files/mallory", "rm -- *")
+    await_limit(cluster, "below it again")
+    assert str(1 << 20) not in re.search("Max file size.*", limits.read_text())[0]
+    assert cluster.child("files/alice")["pid"] == alice["pid"]
+
+
+def test_a_key_whose_files_cannot_be_measured_still_starts_and_can_be_purged(cluster):
+    go_public(cluster, limits={"disk_bytes": 4 << 20}, files="local")
+    shell(cluster, "files/mallory", "mkdir -p $(printf 'd/%.0s' $(seq 600))")
+    run(cluster, "restart", "files/mallory")
+    await_limit(cluster, "disk limit of 4 MiB")
+    assert serves(cluster, "mallory")
     run(cluster, "rm", "files", "--purge")
     data = cluster.home("n1") / "agent/data"
     wait_until("its files are gone", lambda: not list(data.glob("*mallory*/d")), 60)

@@ -48,14 +48,6 @@ def explanation(violation, setting, step):
 # ---------------------------------------------------------------- limits
 
 
-@known_fault({REFUSAL}, r"site/user\d+ gets 503", Setting(SITE, disk=4 * MIB), Load("upload"))
-def disk_limit_locks_the_user_out(setting, load):
-    """Above its limit, a key is restarted without the right to write even a temporary file."""
-    return load.action == "fill_disk" or (
-        load.action in ("upload", "map") and (setting.disk or setting.max_size)
-    )
-
-
 @known_fault(
     {REFUSAL},
     r"site/user\d+ gets 502",
@@ -65,12 +57,6 @@ def disk_limit_locks_the_user_out(setting, load):
 def one_upload_locks_a_visitor_out(setting, load):
     """Above saves.max_size, every durable response fails."""
     return load.action == "upload" and setting.max_size and setting.durable_responses
-
-
-@known_fault({ISOLATION}, "(neighbour|resident).* gets (422|50)", Setting(SITE), Load("fill_disk"))
-def tenant_fills_the_disk_between_measurements(setting, load):
-    """Without quotas, one key can take the space of all others."""
-    return load.action == "fill_disk"
 
 
 @known_fault(

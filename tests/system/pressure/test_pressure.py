@@ -46,6 +46,8 @@ EXAMPLES = {
         Load("visit", "message", clients=12, messages=15, are_asleep=True),
     ),
     "messages_to_a_bad_release": (Setting(ROOM), operations.Release("typo", messages=40)),
+    "site_above_its_disk_limit": (Setting(SITE, disk=4 * MIB), Load("upload")),
+    "site_that_fills_the_disk": (Setting(SITE), Load("fill_disk")),
     "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),
     "sparse_file": (
         Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),

@@ -1,11 +1,13 @@
 /* The pure parts of isolation: which packets pass, resolv.conf, which paths a child sees,
- * and the meter of output. */
+ * the meter of output, and the disk limit. */
+#include "agent/isolation/decide/disk_rules.h"
 #include "agent/isolation/decide/gateway_program.h"
 #include "agent/isolation/decide/outbound_rules.h"
 #include "agent/isolation/decide/packets.h"
 #include "agent/isolation/decide/resolv_conf.h"
 #include "agent/logs/decide/output_meter.h"
 #include "lib/base/address.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/sandbox_paths.h"
 #include "tests/unit/agent/suites.h"
 #include <arpa/inet.h>
@@ -238,6 +240,85 @@ START_TEST(a_path_that_a_visitor_can_choose_is_no_program)
 }
 END_TEST
 
+#define MIB (UINT64_C(1) << 20)
+
+/* At the limit, and far above it, as after a restore or with a lowered limit. */
+START_TEST(restarts_do_not_accumulate_the_allowance)
+{
+    const uint64_t first = (uint64_t[]){8 * MIB, 500 * MIB}[_i];
+    struct allowance bytes = allowance_of_bytes(8 * MIB);
+    uint64_t used = first;
+    for (unsigned start = 0; start < 1000; start++) {
+        allowance_grant(&bytes, used);
+        if (start < 15) ck_assert_uint_eq(bytes.quota, used + MIB / 4);
+        used = bytes.quota;
+    }
+    ck_assert_uint_le(used, first + 4 * MIB);
+    allowance_grant(&bytes, used + 8192); /* the file system has added metadata */
+    ck_assert_uint_eq(bytes.quota, used + 8192);
+
+    allowance_follow(&bytes, MIB, used);
+    ck_assert_uint_eq(bytes.quota, 8 * MIB);
+    allowance_grant(&bytes, 8 * MIB);
+    ck_assert_uint_eq(bytes.quota, 8 * MIB + MIB / 4);
+}
+END_TEST
+
+START_TEST(a_running_key_gets_one_allowance_when_it_has_stopped_writing)
+{
+    struct allowance bytes = allowance_of_bytes(8 * MIB);
+    allowance_grant(&bytes, 0);
+    allowance_follow(&bytes, 8 * MIB, 0);
+    ck_assert_uint_eq(bytes.quota, 8 * MIB);
+    allowance_follow(&bytes, 8 * MIB, 8 * MIB);
+    const uint64_t granted = bytes.quota;
+    ck_assert_uint_gt(granted, 8 * MIB);
+    allowance_follow(&bytes, granted, granted);
+    ck_assert_uint_eq(bytes.quota, granted);
+}
+END_TEST
+
+START_TEST(a_key_gets_no_more_inodes_than_can_be_saved)
+{
+    struct allowance inodes = allowance_of_inodes(100000 * MIB, true);
+    for (unsigned start = 0; start < 100; start++)
+        allowance_grant(&inodes, inodes.quota);
+    ck_assert_uint_le(inodes.quota, LIMIT_FILES_ENTRIES);
+    ck_assert_uint_gt(allowance_of_inodes(100000 * MIB, false).limit, LIMIT_FILES_ENTRIES);
+}
+END_TEST
+
+START_TEST(a_child_is_restrained_further_only_while_it_grows_on_a_full_disk)
+{
+    static const struct {
+        uint64_t used_mib, headroom_mib;
+        enum disk_restraint expected;
+    } steps[] = {
+        {7, 0, DISK_WITHIN},        {90, 1, DISK_TOLERATED},    {99, 0, DISK_SMALL_FILES},
+        {200, 0, DISK_SMALL_FILES}, /* written before the restraint */
+        {204, 0, DISK_SMALL_FILES}, {205, 0, DISK_NO_WRITES},   {220, 0, DISK_NO_WRITES},
+        {220, 0, DISK_NO_WRITES},   {100, 0, DISK_SMALL_FILES}, {105, 0, DISK_NO_WRITES},
+        {105, 1, DISK_TOLERATED},   {110, 0, DISK_SMALL_FILES}, {110, 0, DISK_SMALL_FILES},
+        {120, 0, DISK_NO_WRITES},   {120, 0, DISK_NO_WRITES},   {125, 0, DISK_KILLED},
+    };
+    struct disk_guard guard = {.limit_bytes = 8 * MIB};
+    for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
+        disk_guard_see_usage(&guard, steps[i].used_mib * MIB, 64 * MIB);
+        disk_guard_see_disk(&guard, steps[i].headroom_mib * MIB);
+        ck_assert_msg(guard.restraint == steps[i].expected, "step %zu: %d", i, guard.restraint);
+    }
+}
+END_TEST
+
+START_TEST(a_disk_is_nearly_full_when_it_lacks_space_or_inodes)
+{
+    const struct supply space = {5000 * MIB, 10000 * MIB}, unknown = {0};
+    ck_assert_uint_eq(disk_headroom_bytes(space, unknown), 4000 * MIB);
+    ck_assert_uint_eq(disk_headroom_bytes((struct supply){999 * MIB, 10000 * MIB}, unknown), 0);
+    ck_assert_uint_eq(disk_headroom_bytes(space, (struct supply){50000, 600000}), 0);
+}
+END_TEST
+
 Suite *suite_isolation(void)
 {
     Suite *suite = suite_create("isolation");
@@ -252,6 +333,11 @@ Suite *suite_isolation(void)
     tcase_add_loop_test(tests, a_program_brings_its_own_tree_but_no_unrelated_files, 0,
                         G_N_ELEMENTS(programs));
     tcase_add_test(tests, a_path_that_a_visitor_can_choose_is_no_program);
+    tcase_add_loop_test(tests, restarts_do_not_accumulate_the_allowance, 0, 2);
+    tcase_add_test(tests, a_running_key_gets_one_allowance_when_it_has_stopped_writing);
+    tcase_add_test(tests, a_key_gets_no_more_inodes_than_can_be_saved);
+    tcase_add_test(tests, a_child_is_restrained_further_only_while_it_grows_on_a_full_disk);
+    tcase_add_test(tests, a_disk_is_nearly_full_when_it_lacks_space_or_inodes);
     suite_add_tcase(suite, tests);
     return suite;
 }

@@ -1,0 +1,115 @@
+#include "agent/isolation/decide/disk_rules.h"
+#include "lib/model/limits.h"
+#include <glib.h>
+
+#define KIB UINT64_C(1024)
+#define MIB (KIB * KIB)
+
+#define STEPS 16 /* between the limit and the ceiling */
+#define STEP_INODES 64
+
+#define FASTEST_BYTES_PER_MS (4 * MIB)
+#define SAFE_MIN_MS 20
+
+/* ---------------------------------------------------------------- with quotas */
+
+struct allowance allowance_of_bytes(uint64_t limit_bytes)
+{
+    return (struct allowance){.limit = limit_bytes,
+                              .step = CLAMP(limit_bytes / 256, 256 * KIB, 4 * MIB)};
+}
+
+struct allowance allowance_of_inodes(uint64_t limit_bytes, bool is_saved)
+{
+    uint64_t most = is_saved ? LIMIT_FILES_ENTRIES - STEPS * STEP_INODES : UINT64_MAX;
+    return (struct allowance){.limit = MIN(limit_bytes / DISK_ENTRY_BYTES, most),
+                              .step = STEP_INODES};
+}
+
+void allowance_grant(struct allowance *allowance, uint64_t used)
+{
+    /* The key can pass its ceiling only by a few blocks of metadata. If it is further above, its
+     * files have been restored, or were written without a quota. */
+    bool is_unforeseen = used > allowance->ceiling + allowance->step;
+    uint64_t highest = MAX(allowance->limit, used) + STEPS * allowance->step;
+    if (used <= allowance->limit || is_unforeseen) allowance->ceiling = highest;
+    else allowance->ceiling = MIN(allowance->ceiling, highest);
+    /* Half of what is left remains for the next start. */
+    uint64_t room = MIN(allowance->step, (MAX(allowance->ceiling, used) - used) / 2);
+    allowance->quota = MAX(allowance->limit, used + room);
+}
+
+void allowance_follow(struct allowance *allowance, uint64_t used, uint64_t used_before)
+{
+    /* A writer that is still at work would use up the allowance. */
+    if (allowance->quota == allowance->limit && used == used_before)
+        allowance_grant(allowance, used);
+    else allowance->quota = CLAMP(used + allowance->step, allowance->limit, allowance->quota);
+}
+
+bool allowance_is_reached(const struct allowance *allowance, uint64_t used)
+{
+    return used >= allowance->limit - allowance->limit / 16;
+}
+
+/* ---------------------------------------------------------------- without quotas */
+
+/* The reserve is larger than what a server keeps free, and than the threshold of LOW_SPACE. */
+static uint64_t headroom_of(uint64_t free_bytes, uint64_t total_bytes)
+{
+    if (total_bytes == 0) return UINT64_MAX;
+    uint64_t reserve = MIN(CLAMP(total_bytes / 10, 160 * MIB, 4096 * MIB), total_bytes / 2);
+    return free_bytes - MIN(free_bytes, reserve);
+}
+
+static uint64_t bytes_of_entries(uint64_t count)
+{
+    return MIN(count, UINT64_MAX / DISK_ENTRY_BYTES) * DISK_ENTRY_BYTES;
+}
+
+uint64_t disk_headroom_bytes(struct supply bytes, struct supply inodes)
+{
+    uint64_t of_bytes = headroom_of(bytes.free, bytes.total);
+    uint64_t of_inodes = headroom_of(bytes_of_entries(inodes.free), bytes_of_entries(inodes.total));
+    return MIN(of_bytes, of_inodes);
+}
+
+void disk_guard_see_disk(struct disk_guard *guard, uint64_t headroom_bytes)
+{
+    if (guard->used_bytes < guard->limit_bytes) guard->restraint = DISK_WITHIN;
+    else if (headroom_bytes > 0) guard->restraint = DISK_TOLERATED;
+    else guard->restraint = MAX(guard->restraint, DISK_SMALL_FILES);
+    if (guard->restraint < DISK_SMALL_FILES) guard->small_files_bytes = 0;
+    if (guard->restraint < DISK_NO_WRITES) guard->no_writes_bytes = 0;
+}
+
+/* Returns by how much the child has grown since `*least_bytes`. */
+static uint64_t follow_growth(uint64_t *least_bytes, uint64_t used_bytes)
+{
+    if (*least_bytes == 0 || used_bytes < *least_bytes) *least_bytes = used_bytes;
+    return used_bytes - *least_bytes;
+}
+
+void disk_guard_see_usage(struct disk_guard *guard, uint64_t used_bytes, uint64_t free_bytes)
+{
+    guard->used_bytes = used_bytes;
+    if (guard->restraint < DISK_SMALL_FILES) return;
+    uint64_t margin_bytes = MAX(free_bytes / 16, 2 * DISK_SMALL_FILE_BYTES);
+    if (follow_growth(&guard->small_files_bytes, used_bytes) <= margin_bytes)
+        guard->restraint = DISK_SMALL_FILES;
+    else if (guard->restraint == DISK_SMALL_FILES) guard->restraint = DISK_NO_WRITES;
+    else if (follow_growth(&guard->no_writes_bytes, used_bytes) > margin_bytes)
+        guard->restraint = DISK_KILLED;
+}
+
+uint64_t disk_guard_safe_ms(const struct disk_guard *guard, uint64_t headroom_bytes)
+{
+    uint64_t own_bytes = guard->limit_bytes - MIN(guard->used_bytes, guard->limit_bytes);
+    return MAX(MAX(own_bytes, headroom_bytes) / FASTEST_BYTES_PER_MS, SAFE_MIN_MS);
+}
+
+uint64_t disk_guard_file_size_limit(const struct disk_guard *guard)
+{
+    if (guard->restraint < DISK_SMALL_FILES) return UINT64_MAX;
+    return guard->restraint == DISK_SMALL_FILES ? DISK_SMALL_FILE_BYTES : 0;
+}

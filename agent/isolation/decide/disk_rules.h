@@ -1,0 +1,67 @@
+/* disk_rules.h — what a child may write at its disk limit, with and without quotas
+ * (docs/design/isolation.md#the-disk-limit). Pure. */
+#ifndef BROOD_AGENT_ISOLATION_DECIDE_DISK_RULES_H
+#define BROOD_AGENT_ISOLATION_DECIDE_DISK_RULES_H
+
+#include "lib/base/resources.h"
+#include <stdint.h>
+
+#define DISK_ENTRY_BYTES 4096 /* the least that a name counts, which also bounds inodes */
+
+/* ---------------------------------------------------------------- with quotas */
+
+/* The quota of one resource, in bytes or in inodes. A key that has used it up gets an allowance, so
+ * that its program can write what it needs to start and to delete files. */
+struct allowance {
+    uint64_t limit;
+    uint64_t step;    /* the most that one grant leaves free */
+    uint64_t ceiling; /* no grant exceeds it, so it must outlast the process; 0: there was none */
+    uint64_t quota;   /* what the kernel must enforce */
+};
+
+struct allowance allowance_of_bytes(uint64_t limit_bytes);
+/* With `is_saved`, the ceiling is below the number of entries that can be saved. */
+struct allowance allowance_of_inodes(uint64_t limit_bytes, bool is_saved);
+/* Sets `quota` and `ceiling` for a start. */
+void allowance_grant(struct allowance *allowance, uint64_t used);
+/* Updates them while the key runs. `used_before` is from the previous call. */
+void allowance_follow(struct allowance *allowance, uint64_t used, uint64_t used_before);
+/* Whether the limit counts as reached. A write can fail somewhat below it. */
+bool allowance_is_reached(const struct allowance *allowance, uint64_t used);
+
+/* ---------------------------------------------------------------- without quotas */
+
+#define DISK_SMALL_FILE_BYTES (UINT64_C(1) << 20)
+
+/* In the order of severity. */
+enum disk_restraint {
+    DISK_WITHIN,      /* the child is within its limit */
+    DISK_TOLERATED,   /* it is not, but the disk has room */
+    DISK_SMALL_FILES, /* it cannot write beyond DISK_SMALL_FILE_BYTES in any file */
+    DISK_NO_WRITES,   /* it cannot write to any file */
+    DISK_KILLED,      /* its processes must end */
+};
+
+/* Zero it, and set `limit_bytes`. */
+struct disk_guard {
+    uint64_t limit_bytes;
+    uint64_t used_bytes; /* at the last measurement */
+    enum disk_restraint restraint;
+    /* The least that it was found to use under DISK_SMALL_FILES and under DISK_NO_WRITES. 0: it has
+     * not been measured since that began. */
+    uint64_t small_files_bytes, no_writes_bytes;
+};
+
+/* How much may still be written to a file system before it is nearly full. */
+uint64_t disk_headroom_bytes(struct supply bytes, struct supply inodes);
+/* Takes the present state of the disk. After a change of `restraint`, discard a measurement that is
+ * in progress: it would count what was written before. */
+void disk_guard_see_disk(struct disk_guard *guard, uint64_t headroom_bytes);
+/* Takes a measurement of the child. Call disk_guard_see_disk next. */
+void disk_guard_see_usage(struct disk_guard *guard, uint64_t used_bytes, uint64_t free_bytes);
+/* The time in which the child cannot both exceed its limit and use up the headroom. */
+uint64_t disk_guard_safe_ms(const struct disk_guard *guard, uint64_t headroom_bytes);
+/* The RLIMIT_FSIZE of its processes; UINT64_MAX: none. */
+uint64_t disk_guard_file_size_limit(const struct disk_guard *guard);
+
+#endif
