@@ -149,8 +149,9 @@ def test_a_quota_fails_the_write_but_never_the_start(cluster):
         assert cluster.run("restart", "files/mallory", timeout=300).returncode == 0
         assert serves(cluster, "mallory")
 
-    # It uses up the blocks and the inodes, and then each allowance.
-    fill = "cat /dev/zero >>big || :; d=$(mktemp -up .); n=0; while true >$d$n; do n=$((n+1)); done"
+    # It uses up the inodes and the blocks, and then each allowance.
+    fill = "d=$(mktemp -up .); n=0; while true >$d$n; do n=$((n+1)); done; cat /dev/zero >>big"
+    shell(cluster, "mallory", "touch big")
     for _ in range(3):
         attempt(cluster, "mallory", fill)
         assert "quota exceeded" in attempt(cluster, "mallory", "head -c 1M /dev/zero >>big").stderr
@@ -158,8 +159,8 @@ def test_a_quota_fails_the_write_but_never_the_start(cluster):
     assert int(shell(cluster, "mallory", "du -sm . | cut -f1")) <= 8 + 4
 
     # The saved files, which exceed a lowered limit, are restored.
-    assert cluster.run("stop", "files/mallory", timeout=300).returncode == 0
     cluster.deploy(**spec | {"limits": {"disk_bytes": 1 << 20}})
+    assert cluster.run("stop", "files/mallory", timeout=300).returncode == 0
     cluster.guest.run("rm -r /var/lib/brood-agent/data/*mallory*")
     assert cluster.run("start", "files/mallory", timeout=300).returncode == 0
     assert serves(cluster, "mallory")

@@ -226,7 +226,7 @@ static void enforce_limits(struct runner *runner)
     if (exceeded != NULL && !runner->report.has_failure) {
         exec_context_log("%s", exceeded);
         MESSAGE_SET(&runner->report, failure, BROOD__CHILD_STATUS__FAILURE__CRASH);
-        runner->report.reason = g_steal_pointer(&exceeded);
+        runner->report.reason = g_strdup("killed to protect the node's disk (limits.disk)");
         runner_report(runner);
     }
     child_processes_kill(runner->context.request);

@@ -387,7 +387,7 @@ def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_di
 
 
 def test_a_key_whose_files_cannot_be_measured_still_starts_and_can_be_purged(cluster):
-    go_public(cluster, limits={"disk_bytes": 4 << 20}, files="local")
+    go_public(cluster, limits={"disk_bytes": 4 << 20})
     shell(cluster, "files/mallory", "mkdir -p $(printf 'd/%.0s' $(seq 600))")
     run(cluster, "restart", "files/mallory")
     await_limit(cluster, "disk limit of 4 MiB")
