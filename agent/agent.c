@@ -3,12 +3,14 @@
 #include "agent/launch/notify_path.h"
 #include "agent/launch/runner_request.h"
 #include "agent/leave/stop_signal.h"
+#include "agent/sleep/cpu_meter.h"
 #include "agent/status/decide/local_status.h"
 #include "lib/base/clock.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/client/endpoints.h"
 #include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -138,6 +140,20 @@ static void record_use(const char *name, void *data)
     if (exposure_holds_request(agent->exposure, name)) agent_report(name, agent);
 }
 
+static void record_visit(const char *name, uint64_t unused_ms, void *data)
+{
+    struct agent *agent = data;
+    idle_record_visit(agent->idle, name, unused_ms);
+    eviction_record_request(agent->eviction, name);
+    if (exposure_holds_request(agent->exposure, name)) agent_report(name, agent);
+}
+
+static void hurry_proxies(const char *name, void *data)
+{
+    const struct agent *agent = data;
+    exposure_hurry(agent->exposure, name);
+}
+
 static void await_proxy(const char *name, void *data)
 {
     const struct agent *agent = data;
@@ -161,13 +177,28 @@ static bool begin_sleep(const char *name, void *data)
 static struct worker_use query_use(const char *name, void *data)
 {
     struct agent *agent = data;
-    struct worker_use use = {.channel_ms = channel_used_ms(agent->channels, name)};
-    use.is_in_use =
-        channel_is_in_use(agent->channels, name) || states_has_changes(agent->states, name) ||
-        states_has_due_message(agent->states, name) ||
-        exposure_use(agent->exposure, name).is_in_use || exec_sessions_use(agent->execs, name);
+    struct proxied_use proxied = exposure_use(agent->exposure, name);
+    struct worker_use use = {.channel_ms = channel_used_ms(agent->channels, name),
+                             .is_connected = proxied.is_connected};
+    use.is_in_use = channel_is_in_use(agent->channels, name) ||
+                    states_has_changes(agent->states, name) ||
+                    states_has_due_message(agent->states, name) || proxied.is_in_use ||
+                    exec_sessions_use(agent->execs, name);
     idle_add_use(agent->idle, name, &use);
     return use;
+}
+
+static bool query_cpu_time(const Brood__ChildSpec *spec, const Brood__ChildStatus *status,
+                           struct cpu_time *time, void *data)
+{
+    const struct agent *agent = data;
+    const struct process_owner owner = {.cgroup = agent->warden.cgroup,
+                                        .ends_with_lease = spec_ends_with_lease(spec),
+                                        .name = status->name,
+                                        .epoch = status->epoch,
+                                        .incarnation = status->incarnation,
+                                        .pid = status->pid};
+    return cpu_meter_read(&owner, time);
 }
 
 static struct child_calls query_calls(const char *name, void *data)
@@ -314,7 +345,7 @@ static void open_exposure(struct agent *agent)
                                        .warden = &agent->warden,
                                        .requires_tickets = agent->options->tls != NULL,
                                        .data = agent,
-                                       .used = record_use,
+                                       .used = record_visit,
                                        .may_have_streams = await_proxy,
                                        .leaves_port_open = leaves_port_open,
                                        .has_lost_state = has_lost_state,
@@ -578,8 +609,9 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     stop_signal_open(loop, leave_on_signal, &agent->leave);
     agent->effects = g_array_new(FALSE, FALSE, sizeof(struct manager_effect));
     agent->manager = manager_new();
-    manager_set_queries(agent->manager,
-                        &(struct manager_queries){query_calls, query_use, warden_has_read, agent});
+    manager_set_queries(
+        agent->manager,
+        &(struct manager_queries){query_calls, query_use, warden_has_read, agent, query_cpu_time});
     agent->reports = reports_new();
     if (!open_store(agent, error)) return false;
     g_autofree char *logs_dir = g_build_filename(options->data_dir, "logs", NULL);
@@ -601,7 +633,8 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
         process_watch_open(loop, agent->manager, agent->session, agent_report, agent);
     open_checks(agent);
     agent->eviction = eviction_open(loop, agent->manager,
-                                    &(struct eviction_hooks){agent, alarm_progress, begin_sleep});
+                                    &(struct eviction_hooks){agent, alarm_progress, begin_sleep,
+                                                             hurry_proxies, record_exceeded_limit});
     agent->idle = idle_new(agent->manager, agent->eviction, agent->checks);
     if (!agent_recall(agent, error)) return false;
     if (!open_files(agent, error)) return false;

@@ -1,6 +1,7 @@
 #include "agent/agent_http.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/server_link.h"
+#include "agent/sleep/wakefulness.h"
 #include "lib/base/message.h"
 #include "lib/base/origin.h"
 #include "lib/base/quota.h"
@@ -306,6 +307,8 @@ static enum MHD_Result respond_usage(const struct agent_http *http,
     const char *history = MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, "history");
     message_autofree Brood__Usage *report =
         usage_report(http->hooks.usage, name, g_strcmp0(history, "1") == 0);
+    if (name != NULL && report->n_children > 0)
+        wakefulness_describe(http->hooks.manager, report->children[0]);
     g_autofree char *text = json_encode_text(&report->base, NULL);
     return respond_text(connection, MHD_HTTP_OK, "application/json", text);
 }

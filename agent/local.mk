@@ -78,6 +78,7 @@ agent_libagent_a_SOURCES = \
 	agent/life/decide/manager_processes.c \
 	agent/life/decide/manager_reload.c \
 	agent/life/decide/manager_sleep.c \
+	agent/life/decide/computing.c agent/life/decide/computing.h \
 	agent/life/decide/manager_stop.c \
 	agent/life/decide/manager_transition.c \
 	agent/life/decide/start_failure.c agent/life/decide/start_failure.h \
@@ -149,6 +150,8 @@ agent_libagent_a_SOURCES = \
 	agent/session/request_slot.c agent/session/request_slot.h \
 	agent/session/session.c agent/session/session.h \
 	agent/session/decide/reports.c agent/session/decide/reports.h \
+	agent/sleep/cpu_meter.c agent/sleep/cpu_meter.h \
+	agent/sleep/wakefulness.c agent/sleep/wakefulness.h \
 	agent/sleep/eviction.c agent/sleep/eviction.h \
 	agent/sleep/idle.c agent/sleep/idle.h \
 	agent/sleep/decide/use_order.c agent/sleep/decide/use_order.h \

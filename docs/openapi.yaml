@@ -5409,7 +5409,7 @@ components:
         awaits_dependents: {"type": "boolean", "description": "Its stop is waiting until the children that depend on it have stopped."}
     ChildUsage:
       type: "object"
-      required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history"]
+      required: ["name", "node", "source", "at", "cpu_millis", "memory_bytes", "processes", "cpu_ms", "read_bytes", "written_bytes", "throttled_ms", "cpu_limit_millis", "memory_limit_bytes", "history", "kept_awake_by", "sleeps_in_ms"]
       properties:
         name: {"type": "string"}
         node: {"type": "string"}
@@ -5425,6 +5425,8 @@ components:
         cpu_limit_millis: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.cpu_millis` of its spec."}
         memory_limit_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "`limits.memory_bytes` of its spec."}
         history: {"type": "array", "items": {"$ref": "#/components/schemas/UsagePoint"}, "description": "Oldest first; empty without `history`."}
+        kept_awake_by: {"type": "string", "nullable": true, "description": "What keeps a worker awake, in words. Null if nothing does. Like the next field, it is set only with the filter `name`."}
+        sleeps_in_ms: {"type": "integer", "format": "int64", "nullable": true, "description": "When a worker will sleep, unless it is used before. Null if something keeps it awake."}
     Cluster:
       type: "object"
       description: "The response to GET /v1/cluster."
@@ -6521,6 +6523,7 @@ components:
         parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/KeyParameter"}, "description": "The values that each key can set."}
         key_pattern: {"type": "string", "maxLength": 200, "x-default": "[A-Za-z0-9_][A-Za-z0-9_.@+:-]*", "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 300000, "description": "A worker sleeps after this time without use. 0 disables this."}
+        max_background_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 43200000, "description": "A worker that computes stays awake and keeps its place for at most this long after its last other use. With 0, CPU time is not use."}
         busy: {"$ref": "#/components/schemas/BusyCheck"}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "x-default": 0, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}
@@ -7595,12 +7598,13 @@ components:
       type: "object"
       nullable: true
       description: "The limits of a service with `count: on_demand` (docs/guides/on-demand.md)."
-      required: ["auto_create", "parameters", "key_pattern", "idle_ms", "busy", "wait_for_sleep_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
+      required: ["auto_create", "parameters", "key_pattern", "idle_ms", "max_background_ms", "busy", "wait_for_sleep_ms", "expire_ms", "max_running", "max_workers", "max_state_bytes"]
       properties:
         auto_create: {"type": "boolean", "description": "If false, calls and the proxy get 404 for an unknown key, and only a `PUT` creates it."}
         parameters: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredKeyParameter"}, "description": "The values that each key can set."}
         key_pattern: {"type": "string", "maxLength": 200, "description": "A regular expression that all of a new key must match."}
         idle_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "A worker sleeps after this time without use. 0 disables this."}
+        max_background_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A worker that computes stays awake and keeps its place for at most this long after its last other use. With 0, CPU time is not use."}
         busy: {"$ref": "#/components/schemas/StoredBusyCheck"}
         wait_for_sleep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long a release or a drain waits for a worker to fall asleep before stopping it."}
         expire_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 315360000000, "description": "A key is deleted, with its state, after sleeping for this long without an alarm. 0 disables this."}

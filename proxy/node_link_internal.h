@@ -42,7 +42,7 @@ struct node_link {
     GHashTable *processes; /* name → struct process */
     /* Sets of struct process. */
     GHashTable *replaced; /* not in `processes` any more, but still in use */
-    GHashTable *busy;     /* the agent knows them to be in use */
+    GHashTable *busy;     /* the agent knows them to be BUSY or SILENT */
     GHashTable *failing;  /* their last connection has failed */
 };
 
@@ -57,7 +57,7 @@ static inline uint64_t node_link_now_ms(const struct node_link *link)
 }
 
 bool node_link_is_responsive(const struct node_link *link);
-/* Handles an OFFER, WITHDRAW, SAVED or MAKE_ROOM. */
+/* Handles an OFFER, WITHDRAW, SAVED, MAKE_ROOM or HURRY. */
 void processes_take_message(struct node_link *link, const Brood__RouteMessage *message);
 /* While the link is open. */
 void processes_tick(struct node_link *link);

@@ -1,5 +1,6 @@
 #include "lib/base/each.h"
 #include "lib/base/message.h"
+#include "proxy/decide/activity.h"
 #include "proxy/node_link_internal.h"
 #include <errno.h>
 
@@ -14,7 +15,11 @@
 #define SLOW_REQUEST_MS 1000
 /* After a RELEASE: the time for the agent to close the gate, before the next long poll begins. */
 #define RELEASE_PAUSE_MS 100
-#define LINGER_MAX_MS 1000u /* between the last request and QUIET */
+#define LINGER_MAX_MS 1000u /* between the last request and the end of BUSY */
+#define USE_REPORT_MS 1000  /* between two reports of the use of a SILENT process */
+
+/* What the agent has been told about a process. */
+enum reported_use { REPORTED_QUIET, REPORTED_SILENT, REPORTED_BUSY };
 
 /* A route. It outlives its withdrawal while it is in use, and can then be offered again. */
 struct process {
@@ -34,7 +39,11 @@ struct process {
 
     GQueue requests; /* struct route_request, the oldest first */
     GQueue streams;  /* those for which no stop waits */
-    uint64_t used_ms, quiet_ms, linger_ms;
+    struct activity activity;
+    enum reported_use reported; /* while it is in link->busy */
+    uint64_t reported_ms;       /* the last use that the agent knows */
+    uint64_t quiet_ms, linger_ms;
+    bool gives_way;   /* its connections are being closed */
     uint64_t stop_ms; /* when the stop began */
     bool holds_gate;  /* as far as the agent knows */
 
@@ -120,22 +129,70 @@ static bool is_used(const struct process *process)
     return process->requests.length > 0 || process->streams.length > 0;
 }
 
+static enum reported_use reported_use(const struct process *process)
+{
+    return g_hash_table_contains(process->link->busy, process) ? process->reported : REPORTED_QUIET;
+}
+
+static void send_use(struct process *process)
+{
+    static const Brood__RouteMessage__Kind kinds[] = {[REPORTED_QUIET] = ROUTE_MESSAGE(QUIET),
+                                                      [REPORTED_SILENT] = ROUTE_MESSAGE(SILENT),
+                                                      [REPORTED_BUSY] = ROUTE_MESSAGE(BUSY)};
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = kinds[process->reported];
+    message.name = process->route.name;
+    process->reported_ms = process->activity.used_ms;
+    if (process->reported != REPORTED_BUSY)
+        MESSAGE_SET(&message, number, now_ms_of(process) - process->reported_ms);
+    else if (process->linger_ms > 0) MESSAGE_SET(&message, lingers, true);
+    if (process->link->state == LINK_OPEN) route_message_send(process->link->link, &message);
+}
+
 /* A process whose requests have short gaps stays busy for longer, so that they cause few messages.
  */
-static void set_busy(struct process *process, bool is_busy)
+static void report_use(struct process *process, enum reported_use use)
 {
-    GHashTable *busy = process->link->busy;
-    if (is_busy == (bool)g_hash_table_contains(busy, process)) return;
-    send_name(process, is_busy ? ROUTE_MESSAGE(BUSY) : ROUTE_MESSAGE(QUIET));
-    if (is_busy) {
-        g_hash_table_add(busy, process);
+    enum reported_use before = reported_use(process);
+    if (use == before) return;
+    if (use == REPORTED_BUSY) {
         bool is_frequent = now_ms_of(process) < process->quiet_ms + LINGER_MAX_MS;
         process->linger_ms =
             is_frequent ? MIN(4 * process->linger_ms + NODE_LINK_TICK_MS, LINGER_MAX_MS) : 0;
-    } else {
-        g_hash_table_remove(busy, process);
-        process->quiet_ms = now_ms_of(process);
     }
+    if (before == REPORTED_BUSY) process->quiet_ms = now_ms_of(process);
+    if (use == REPORTED_QUIET) g_hash_table_remove(process->link->busy, process);
+    else g_hash_table_add(process->link->busy, process);
+    process->reported = use;
+    send_use(process);
+}
+
+static bool keeps_place(const struct process *process)
+{
+    uint64_t now_ms = now_ms_of(process);
+    if (activity_keeps_place(&process->activity, process->drain_ms, now_ms)) return true;
+    EACH_LINKED (const struct route_request, request, process->requests.head)
+        if (request->awaits_answer &&
+            activity_request_keeps_place(now_ms - request->acquired_ms, request->may_repeat,
+                                         process->drain_ms))
+            return true;
+    return false;
+}
+
+static enum reported_use present_use(const struct process *process)
+{
+    if (!is_used(process)) return REPORTED_QUIET;
+    return keeps_place(process) ? REPORTED_BUSY : REPORTED_SILENT;
+}
+
+static void review_use(struct process *process)
+{
+    uint64_t used_ms = process->activity.used_ms;
+    if (process->reported == REPORTED_BUSY && now_ms_of(process) < used_ms + process->linger_ms)
+        return;
+    report_use(process, present_use(process));
+    if (process->reported == REPORTED_SILENT && used_ms >= process->reported_ms + USE_REPORT_MS)
+        send_use(process);
 }
 
 static void send_withdrawn(struct process *process)
@@ -198,7 +255,7 @@ static void detach(struct process *process)
 {
     struct node_link *link = process->link;
     abandon_saves(process);
-    set_busy(process, false);
+    report_use(process, REPORTED_QUIET);
     send_withdrawn(process);
     if (!g_hash_table_contains(link->watches, process->route.name))
         send_name(process, ROUTE_MESSAGE(UNWATCH));
@@ -232,16 +289,46 @@ void route_acquire(struct route *route, struct route_request *request)
     request->acquired_ms = now_ms_of(process);
     request->use.data = request;
     g_queue_push_tail_link(&process->requests, &request->use);
-    set_busy(process, true);
+    request->awaits_answer = true;
+    activity_begin_request(&process->activity, now_ms_of(process));
+    report_use(process, REPORTED_BUSY);
 }
 
-void route_begin_events(struct route_request *request)
+static void end_answer(struct route_request *request)
+{
+    struct process *process = process_of(request);
+    if (request->awaits_answer)
+        activity_end_request(&process->activity, !process->gives_way, now_ms_of(process));
+    request->awaits_answer = false;
+}
+
+void route_record_data(struct route_request *request, size_t size)
+{
+    struct process *process = process_of(request);
+    if (size == 0) return;
+    uint64_t now_ms = now_ms_of(process);
+    activity_record_data(&process->activity, size, !request->awaits_answer, now_ms);
+    if (process->reported == REPORTED_SILENT && !process->route.is_withdrawn &&
+        activity_keeps_place(&process->activity, process->drain_ms, now_ms))
+        report_use(process, REPORTED_BUSY);
+}
+
+/* A new stream counts as data, so that two keys cannot displace each other without a pause. */
+static void open_stream(struct route_request *request)
+{
+    end_answer(request);
+    route_record_data(request, 1);
+}
+
+void route_begin_events(struct route_request *request, bool is_answer)
 {
     request->kind = USE_EVENTS;
+    if (!is_answer) open_stream(request);
 }
 
 void route_begin_stream(struct route_request *request)
 {
+    open_stream(request);
     make_stream(request);
     follow_use(process_of(request));
 }
@@ -252,8 +339,8 @@ void route_return(struct route_request *request)
     route_cancel_wait(request);
     route_end_turn(request);
     g_queue_unlink(uses_of(request), &request->use);
+    end_answer(request);
     request->route = NULL;
-    process->used_ms = now_ms_of(process);
     follow_use(process);
 }
 
@@ -522,20 +609,41 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     process->route.is_withdrawn = false;
     if (offer->awaits_commits) process->route.is_durable = true;
     send_withdrawn(process);
-    set_busy(process, is_used(process));
+    process->gives_way = false;
+    report_use(process, present_use(process));
     resume_saves(process);
     take_stop(process, offer->stopping);
     link->links->offered(&process->route, process->destination, link->links->data);
 }
 
-static void take_withdrawal(struct node_link *link, const char *name)
+/* A program may not exit before its streams have ended, so the proxy ends them first. */
+static void give_way(struct process *process)
 {
+    report_use(process, present_use(process));
+    if (process->reported != REPORTED_SILENT) return;
+    process->gives_way = true;
+    EACH_LINKED (struct route_request, request, process->requests.head)
+        finish(process, request, ROUTE_GIVE_WAY, CAUSE_GAVE_WAY);
+    EACH_LINKED (struct route_request, request, process->streams.head)
+        finish(process, request, ROUTE_GIVE_WAY, CAUSE_GAVE_WAY);
+}
+
+static void take_hurry(struct node_link *link, const char *name)
+{
+    struct process *process = g_hash_table_lookup(link->processes, name);
+    if (process != NULL) process->linger_ms = 0;
+}
+
+static void take_withdrawal(struct node_link *link, const Brood__RouteMessage *withdrawal)
+{
+    const char *name = withdrawal->name;
     struct process *process = g_hash_table_lookup(link->processes, name);
     if (process == NULL || process->owes_withdrawn) { /* its offer was ignored */
         route_message_send_name(link->link, ROUTE_MESSAGE(WITHDRAWN), name);
         return;
     }
     process->owes_withdrawn = true;
+    if (withdrawal->gives_way) give_way(process);
     if (process->route.is_withdrawn) follow_use(process);
     else withdraw(process);
 }
@@ -545,7 +653,8 @@ void processes_take_message(struct node_link *link, const Brood__RouteMessage *m
     if (message->kind == ROUTE_MESSAGE(MAKE_ROOM)) take_call_for_room(link, message->name);
     else if (message->kind == ROUTE_MESSAGE(OFFER)) take_offer(link, message);
     else if (message->kind == ROUTE_MESSAGE(SAVED)) take_saved(link, message);
-    else if (message->kind == ROUTE_MESSAGE(WITHDRAW)) take_withdrawal(link, message->name);
+    else if (message->kind == ROUTE_MESSAGE(WITHDRAW)) take_withdrawal(link, message);
+    else if (message->kind == ROUTE_MESSAGE(HURRY)) take_hurry(link, message->name);
 }
 
 /* ------------------------------------------------------------------ for the link */
@@ -583,8 +692,7 @@ void processes_tick(struct node_link *link)
         follow_stop(process);
         if (!node_link_is_responsive(link)) divert_requests(process, is_node_unreachable);
         if (process->is_on_trial) grant_turns(process); /* its node may have become unresponsive */
-        if (!is_used(process) && now_ms_of(process) >= process->used_ms + process->linger_ms)
-            set_busy(process, false);
+        review_use(process);
     }
 }
 

@@ -21,12 +21,13 @@ enum route_outcome {
     ROUTE_MAY_CONNECT,
     ROUTE_TRY_AGAIN, /* with routes_acquire */
     ROUTE_SAVED,
-    ROUTE_FAILED, /* for the request's `cause` */
+    ROUTE_GIVE_WAY, /* its process is stopped for another key's sake, so it must end */
+    ROUTE_FAILED,   /* for the request's `cause` */
 };
 
 /* What a request is doing with routes. The owner sets the first two fields, zeroes the others, and
  * has its own timeout. It waits for one thing at a time. While it has a route, `done` may be called
- * at any time with CAUSE_REVOKED. */
+ * at any time with CAUSE_REVOKED or ROUTE_GIVE_WAY. */
 struct route_request {
     void (*done)(enum route_outcome outcome, void *data);
     void *data;
@@ -46,6 +47,7 @@ struct route_request {
     enum route_outcome outcome;
     uint64_t acquired_ms;
     enum route_use { USE_REQUEST, USE_EVENTS, USE_STREAM } kind;
+    bool awaits_answer; /* it counts as a request in its process's activity */
 };
 
 /* Does nothing unless it is waiting. */
@@ -75,12 +77,14 @@ void route_make_room(struct route_request *request, const struct tcp_socket *ups
 void route_await_save(struct route_request *request);
 
 /* The response is an event stream. A planned stop waits for it only while it is young, because it
- * may be either an answer or endless. */
-void route_begin_events(struct route_request *request);
-/* The connection has been upgraded. It keeps the process awake, but no stop waits for it. */
+ * may be either an answer or endless. Unless it `is_answer`, only its events are use. */
+void route_begin_events(struct route_request *request, bool is_answer);
+/* The connection has been upgraded. Only its data is use, and no stop waits for it. */
 void route_begin_stream(struct route_request *request);
 /* Whether it is one of these two, and a stop would not wait for it. */
 bool route_is_endless(const struct route_request *request);
+/* This much of a body or of a stream has passed, without heartbeats. */
+void route_record_data(struct route_request *request, size_t size);
 /* Gives up the route and the turn, and cancels a wait. */
 void route_return(struct route_request *request);
 

@@ -7,6 +7,7 @@
 #include "lib/base/proxy.h"
 #include "proxy/decide/forwarding.h"
 #include "proxy/decide/response_hold.h"
+#include "proxy/decide/stream_content.h"
 #include <errno.h>
 #include <string.h>
 
@@ -54,6 +55,7 @@ struct exchange {
     unsigned status;            /* 0 until the final response begins to reach the client */
     uint64_t body_bytes;
     bool is_stream, keeps_client, keeps_upstream;
+    struct stream_content sent, received; /* by the client */
 };
 
 struct visitor {
@@ -469,6 +471,27 @@ static void step_connecting(struct visitor *visitor)
     }
 }
 
+/* A stream gets its proper end, so that the client sees no error. A held piece must not be
+ * revealed, and what follows it would make no sense. */
+static void give_way(struct visitor *visitor)
+{
+    struct exchange *exchange = &visitor->exchange;
+    const struct response_hold *hold = exchange->hold;
+    bool holds_piece = hold != NULL && (hold->collected->len > 0 || response_hold_is_saving(hold));
+    if (visitor->phase < PHASE_RELAYING) {
+        enter(visitor, PHASE_ROUTING);
+    } else if (!exchange->is_stream || holds_piece || visitor->phase == PHASE_SAVING) {
+        fail(visitor, CAUSE_GAVE_WAY);
+    } else {
+        stream_content_close(&exchange->received, visitor->client->output);
+        if (visitor->phase == PHASE_RELAYING &&
+            forwarding_uses_chunks(&visitor->request, &visitor->response))
+            g_string_append(visitor->client->output, "0\r\n\r\n");
+        exchange->keeps_client = false;
+        finish_response(visitor);
+    }
+}
+
 static void on_route_outcome(enum route_outcome outcome, void *data)
 {
     struct visitor *visitor = data;
@@ -477,6 +500,7 @@ static void on_route_outcome(enum route_outcome outcome, void *data)
     case ROUTE_MAY_CONNECT: obtain_upstream(visitor); break;
     case ROUTE_TRY_AGAIN: enter(visitor, PHASE_ROUTING); break;
     case ROUTE_SAVED: release_piece(visitor); break;
+    case ROUTE_GIVE_WAY: give_way(visitor); break;
     case ROUTE_FAILED:
         /* Nothing has been sent yet, so another process may take the request. */
         if (cause == CAUSE_REVOKED && visitor->phase < PHASE_RELAYING)
@@ -506,10 +530,13 @@ static void begin_response(struct visitor *visitor)
     exchange->is_stream = switches || forwarding_is_event_stream(response);
     if (exchange->is_stream) visitor->all->traffic.streams++;
     if (switches) {
+        if (g_ascii_strcasecmp(response->values[HEADER_UPGRADE] ?: "", "websocket") == 0)
+            exchange->sent.format = exchange->received.format = FORMAT_WEBSOCKET;
         route_begin_stream(&visitor->routing);
         enter(visitor, PHASE_TUNNEL);
     } else if (exchange->is_stream) {
-        route_begin_events(&visitor->routing);
+        exchange->received.format = FORMAT_EVENTS;
+        route_begin_events(&visitor->routing, strcmp(request->method, "GET") != 0);
     }
 }
 
@@ -531,6 +558,16 @@ static void relay_response_heads(struct visitor *visitor)
             forwarding_write_response(&visitor->request, response, true, response_output(visitor));
         http_reader_begin(response, response->role);
     }
+}
+
+/* Call it just before all of the input is relayed. */
+static void record_data(struct visitor *visitor, const struct tcp_socket *from)
+{
+    struct exchange *exchange = &visitor->exchange;
+    struct stream_content *content =
+        from == visitor->client ? &exchange->sent : &exchange->received;
+    route_record_data(&visitor->routing,
+                      stream_content_scan(content, from->input->str, from->input->len));
 }
 
 static size_t relay_body(struct http_reader *reader, bool as_chunks, struct tcp_socket *from,
@@ -559,6 +596,7 @@ static void relay_response(struct visitor *visitor)
     if (visitor->phase != PHASE_RELAYING) return;
 
     bool as_chunks = forwarding_uses_chunks(&visitor->request, response);
+    record_data(visitor, upstream);
     exchange->body_bytes += relay_body(response, as_chunks, upstream, response_output(visitor));
     bool is_malformed = response->stage == READING_FAILED;
     if (upstream->has_ended && !upstream->has_failed)
@@ -603,8 +641,10 @@ static void step_relaying(struct visitor *visitor)
         tcp_socket_set_timeout(upstream, 0);
         route_end_turn(&visitor->routing);
     }
-    if (upstream->pending_writes == 0)
+    if (upstream->pending_writes == 0) {
+        if (request->stage == READING_BODY) record_data(visitor, client);
         relay_body(request, request->framing == FRAMING_CHUNKED, client, upstream->output);
+    }
     if (request->stage == READING_FAILED) {
         fail(visitor, CAUSE_INVALID_REQUEST);
         return;
@@ -624,11 +664,16 @@ static void step_tunnel(struct visitor *visitor)
     if (upstream->pending_writes == 0) {
         /* The new protocol begins after the request's body. */
         relay_body(request, request->framing == FRAMING_CHUNKED, client, upstream->output);
-        if (request->stage != READING_BODY) tcp_socket_move_input(client, upstream->output);
+        if (request->stage != READING_BODY) {
+            record_data(visitor, client);
+            tcp_socket_move_input(client, upstream->output);
+        }
     }
     tcp_socket_flush(upstream);
-    if (takes_response(visitor))
+    if (takes_response(visitor)) {
+        record_data(visitor, upstream);
         visitor->exchange.body_bytes += tcp_socket_move_input(upstream, response_output(visitor));
+    }
     tcp_socket_flush(client);
     if (client->has_ended && client->input->len == 0) tcp_socket_shut_down(upstream);
     if (upstream->has_ended && upstream->input->len == 0) {

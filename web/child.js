@@ -172,6 +172,8 @@ export class ChildPage extends Page {
       usage.read_bytes !== null && `${formatBytes(usage.read_bytes)} read`,
       usage.written_bytes !== null && `${formatBytes(usage.written_bytes)} written`,
       usage.throttled_ms > 0 && `throttled for ${formatDuration(usage.throttled_ms)}`,
+      usage.kept_awake_by && `kept awake by ${usage.kept_awake_by}`,
+      usage.sleeps_in_ms !== null && `sleeps in ${formatDuration(usage.sleeps_in_ms)}`,
     ];
     this.#graphs.replaceChildren(...usageGraphs(usage, cpu_millis, memory_bytes),
         element('p', {class: 'card-detail'}, facts.filter(Boolean).join(' · ')));

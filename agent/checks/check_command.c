@@ -130,8 +130,6 @@ static void on_ended(uv_poll_t *poll, int failed, int events)
     }
     command->pid = 0;
     command_kill_cgroup(command->cgroup);
-    /* If it is not empty yet, the next check or the child's end removes it. */
-    if (command->cgroup != NULL) rmdir(command->cgroup);
     for (unsigned i = 0; i < READS_MAX; i++)
         if (!read_output(command)) break;
     report_exit(command, status);

@@ -8,6 +8,11 @@
 #include <stdint.h>
 #include <uv.h>
 
+/* The cgroups of a child's checks, below its own. They last as long as that, so that their CPU time
+ * can be told from the child's. */
+#define CHECK_CGROUP "brood-check"
+#define BUSY_CHECK_CGROUP "brood-check-busy"
+
 struct check_command;
 /* `request` is borrowed for the call. `program` is the command's name in `why`. `cgroup` is the
  * directory of a cgroup for this command alone, below the child's; on a node without cgroups it is

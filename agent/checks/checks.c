@@ -383,7 +383,7 @@ static void run_command(const struct launch_request *launch_request, const char 
         return;
     }
     /* The end of a command kills its cgroup, so commands that run together cannot share one. */
-    const char *leaf = subject->is_busy_check ? "brood-check-busy" : "brood-check";
+    const char *leaf = subject->is_busy_check ? BUSY_CHECK_CGROUP : CHECK_CGROUP;
     g_autofree char *parent = process_owner_cgroup(&subject->process_owner);
     g_autofree char *cgroup = parent != NULL ? g_build_filename(parent, leaf, NULL) : NULL;
     struct launch_request tagged = *launch_request;

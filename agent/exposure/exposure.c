@@ -83,8 +83,9 @@ struct watch {
     unsigned unconfirmed; /* withdrawals */
     enum { WATCH_SERVING, WATCH_HELD, WATCH_RELEASED } stop;
     bool was_offered;
-    bool is_on_trial; /* according to the offer */
-    bool is_busy;
+    bool is_on_trial;                                   /* according to the offer */
+    enum { WATCH_QUIET, WATCH_SILENT, WATCH_BUSY } use; /* as the proxy has last said */
+    bool lingers;                                       /* see RouteMessage */
     bool was_busy; /* since the offer, or it was given a connection */
 };
 
@@ -217,12 +218,22 @@ static void send_offer(struct watch *watch, bool is_stopping, bool is_on_trial)
     watch->is_on_trial = is_on_trial;
 }
 
+static void send_withdrawal(const struct watch *watch)
+{
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(WITHDRAW);
+    message.name = watch->child->name;
+    if (manager_gives_way(watch->link->exposure->options.manager, message.name))
+        MESSAGE_SET(&message, gives_way, true);
+    route_message_send(watch->link->link, &message);
+}
+
 static void review_watch(struct watch *watch)
 {
     const struct watched_child *child = watch->child;
     uint64_t fence = may_offer(watch) ? child->fence : 0;
     if (watch->fence != 0 && watch->fence != fence) {
-        route_message_send_name(watch->link->link, ROUTE_MESSAGE(WITHDRAW), child->name);
+        send_withdrawal(watch);
         end_offer(watch);
         watch->unconfirmed += 1;
     }
@@ -269,7 +280,8 @@ struct proxied_use exposure_use(const struct exposed_ports *exposure, const char
     const struct watched_child *child = g_hash_table_lookup(exposure->children, name);
     if (child == NULL) return use;
     EACH_POINTER (const struct watch, watch, child->watches) {
-        if (watch->is_busy) use.is_in_use = true;
+        if (watch->use == WATCH_BUSY) use.is_in_use = true;
+        if (watch->use == WATCH_SILENT) use.is_connected = true;
         /* A stalled proxy delays only the stops of processes that it has used. */
         if (!watch->was_busy) continue;
         if (watch->fence != 0 || watch->unconfirmed > 0) use.has_requests = true;
@@ -278,13 +290,23 @@ struct proxied_use exposure_use(const struct exposed_ports *exposure, const char
     return use;
 }
 
+void exposure_hurry(const struct exposed_ports *exposure, const char *name)
+{
+    const struct watched_child *child = g_hash_table_lookup(exposure->children, name);
+    if (child == NULL) return;
+    EACH_POINTER (struct watch, watch, child->watches) {
+        if (watch->lingers) route_message_send_name(watch->link->link, ROUTE_MESSAGE(HURRY), name);
+        watch->lingers = false;
+    }
+}
+
 bool exposure_holds_request(const struct exposed_ports *exposure, const char *name)
 {
     const struct watched_child *child =
         exposure != NULL ? g_hash_table_lookup(exposure->children, name) : NULL;
     if (child == NULL) return false;
     EACH_POINTER (const struct watch, watch, child->watches)
-        if (watch->fence != 0 && watch->is_on_trial && watch->is_busy) return true;
+        if (watch->fence != 0 && watch->is_on_trial && watch->use != WATCH_QUIET) return true;
     return false;
 }
 
@@ -364,7 +386,7 @@ static void update_watch(struct proxy_link *link, const Brood__RouteMessage *mes
     if (watch == NULL || !watch->was_offered) return;
     if (message->kind == ROUTE_MESSAGE(WITHDRAWN)) {
         if (watch->unconfirmed > 0) watch->unconfirmed -= 1;
-        if (watch->fence == 0 && watch->unconfirmed == 0 && !watch->is_busy)
+        if (watch->fence == 0 && watch->unconfirmed == 0 && watch->use == WATCH_QUIET)
             watch->was_busy = false;
     } else if (message->kind == ROUTE_MESSAGE(MAKE_ROOM)) {
         make_room(watch->child, watch);
@@ -372,9 +394,11 @@ static void update_watch(struct proxy_link *link, const Brood__RouteMessage *mes
         if (watch->stop != WATCH_SERVING)
             watch->stop = message->kind == ROUTE_MESSAGE(HOLD) ? WATCH_HELD : WATCH_RELEASED;
     } else {
-        watch->is_busy = message->kind == ROUTE_MESSAGE(BUSY);
-        if (watch->is_busy) watch->was_busy = true;
-        options->used(message->name, options->data);
+        if (message->kind == ROUTE_MESSAGE(QUIET)) watch->use = WATCH_QUIET;
+        else watch->use = message->kind == ROUTE_MESSAGE(BUSY) ? WATCH_BUSY : WATCH_SILENT;
+        if (watch->use != WATCH_QUIET) watch->was_busy = true;
+        watch->lingers = message->lingers;
+        options->used(message->name, message->number, options->data);
     }
 }
 
@@ -500,7 +524,7 @@ static void end_link(struct proxy_link *link)
 {
     struct exposed_ports *exposure = link->exposure;
     EACH_HASH_VALUE (const struct watch, watch, link->watches)
-        if (watch->is_busy)
+        if (watch->use != WATCH_QUIET)
             exposure->options.may_have_streams(watch->child->name, exposure->options.data);
     orphan_saves(&link->saves, &exposure->orphaned_saves);
     quota_return(exposure->shares, link->holder, 1);
@@ -552,6 +576,7 @@ static void on_received(const struct link_frame *frame, void *data)
     case ROUTE_MESSAGE(ATTACH): attach(link, message->socket); break;
     case ROUTE_MESSAGE(MAKE_ROOM):
     case ROUTE_MESSAGE(BUSY):
+    case ROUTE_MESSAGE(SILENT):
     case ROUTE_MESSAGE(QUIET):
     case ROUTE_MESSAGE(HOLD):
     case ROUTE_MESSAGE(RELEASE):

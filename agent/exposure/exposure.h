@@ -16,8 +16,8 @@ struct exposure_options {
     const struct warden_facts *warden;
     bool requires_tickets; /* otherwise the cluster is open to everyone anyway */
     void *data;
-    /* A proxy begins or ceases to use the child. */
-    void (*used)(const char *name, void *data);
+    /* A proxy has or has just had connections to the child, which were used `unused_ms` ago. */
+    void (*used)(const char *name, uint64_t unused_ms, void *data);
     /* The link of a proxy that was using the child has ended. */
     void (*may_have_streams)(const char *name, void *data);
     /* As in struct child_checks_hooks. */
@@ -57,8 +57,12 @@ void exposure_flush(struct exposed_ports *exposure);
  */
 void exposure_make_room(const struct exposed_ports *exposure, const char *name);
 
+/* Has the proxies report the end of the child's present use without their usual delay. */
+void exposure_hurry(const struct exposed_ports *exposure, const char *name);
+
 struct proxied_use {
-    bool is_in_use;    /* a proxy has a request to the child, or a stream from it */
+    bool is_in_use;    /* a proxy has a request to the child, or data on a stream */
+    bool is_connected; /* a proxy has connections to it that give way, such as a silent stream */
     bool has_requests; /* a proxy has a request to it, or may yet send one */
     bool holds_gate;   /* its planned stop should keep serving for a request in progress */
 };

@@ -1,5 +1,6 @@
 #include "agent/sleep/eviction.h"
 #include "agent/sleep/decide/use_order.h"
+#include "agent/sleep/wakefulness.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
@@ -15,6 +16,8 @@
 /* A worker is asked to give way at most this often. The leader repeats its request for as long, and
  * must learn from a repetition that the worker has declined. */
 #define ASK_AGAIN_MS 1000
+/* The workers that keep a service's other keys out are looked up at most this often. */
+#define NAME_AGAIN_MS 500
 /* Between two looks at the memory, which also lets stopped workers return theirs. */
 #define MEMORY_REVIEW_MS 250
 /* The memory is short below a tenth of the total, or below this on a large machine. */
@@ -31,6 +34,8 @@ struct eviction {
     const struct manager *manager;
     struct eviction_hooks hooks;
     GHashTable *requests; /* name → struct requests */
+    GHashTable *named;    /* set of the services whose holders were named before `name_ms` */
+    uint64_t name_ms;
     struct use_order *order;
     bool has_adopted; /* `order` has the workers that an earlier agent started */
     struct deadline memory_review;
@@ -88,7 +93,10 @@ static bool examine(struct last_use *use, void *data)
     if (assignment == NULL || assignment->key == NULL) return false;
     if (spec_on_demand(assignment->spec)->idle_ms == 0) return false;
     use->since_ms = manager_unused_since_ms(eviction->manager, use->name, clock_boot_ms());
-    if (use->since_ms == UINT64_MAX) return false;
+    if (use->since_ms == UINT64_MAX) {
+        eviction->hooks.hurry(use->name, eviction->hooks.data);
+        return false;
+    }
     enum alarm_progress alarm = eviction->hooks.alarm_progress(use->name, eviction->hooks.data);
     if (alarm == ALARM_DUE) return false;
 
@@ -119,6 +127,17 @@ static struct use_order *complete_order(struct eviction *eviction)
 
 /* ------------------------------------------------------------------ for the leader */
 
+static void name_holders(struct eviction *eviction, const char *service)
+{
+    if (clock_boot_ms() >= eviction->name_ms) {
+        eviction->name_ms = clock_boot_ms() + NAME_AGAIN_MS;
+        g_hash_table_remove_all(eviction->named);
+    }
+    if (g_hash_table_add(eviction->named, g_strdup(service)))
+        wakefulness_name_holders(eviction->manager, service, eviction->hooks.name_holder,
+                                 eviction->hooks.data);
+}
+
 char *eviction_list_unused(struct eviction *eviction, struct json_text text)
 {
     struct fault fault;
@@ -126,6 +145,7 @@ char *eviction_list_unused(struct eviction *eviction, struct json_text text)
         &brood__unused_query__descriptor, text.text, text.size, &fault);
     Brood__UnusedWorkers response = BROOD__UNUSED_WORKERS__INIT;
     if (query == NULL) return json_encode_text(&response.base, NULL);
+    if (query->is_refusing && query->service != NULL) name_holders(eviction, query->service);
     uint64_t now_ms = clock_boot_ms();
     struct use_query search = {query->service, MIN(query->count, LIMIT_UNUSED_WORKERS),
                                now_ms,         examine,
@@ -192,6 +212,7 @@ struct eviction *eviction_open(uv_loop_t *loop, const struct manager *manager,
     struct eviction *eviction = g_new(struct eviction, 1);
     *eviction = (struct eviction){.manager = manager, .hooks = *hooks};
     eviction->requests = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+    eviction->named = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     eviction->order = use_order_new();
     deadline_open(&eviction->memory_review, loop, review_memory, eviction);
     return eviction;
@@ -201,6 +222,7 @@ void eviction_close(struct eviction *eviction)
 {
     if (eviction == NULL) return;
     g_hash_table_unref(eviction->requests);
+    g_hash_table_unref(eviction->named);
     use_order_free(eviction->order);
     deadline_close_and_free(&eviction->memory_review);
 }

@@ -19,6 +19,10 @@ struct eviction_hooks {
     enum alarm_progress (*alarm_progress)(const char *name, void *data);
     /* Begins an idle stop, which may still be declined. Returns false if it has not begun. */
     bool (*begin_sleep)(const char *name, void *data);
+    /* The worker is in use, and its place is needed. */
+    void (*hurry)(const char *name, void *data);
+    /* Like exceeded_limits_record, for a worker that keeps its place while others are refused. */
+    void (*name_holder)(const char *name, const char *text, void *data);
 };
 
 struct eviction;

@@ -5,6 +5,7 @@
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
 #include "lib/httpd/route_message.h"
+#include "lib/model/spec/expose.h"
 #include "lib/model/spec/isolation.h"
 
 /* Listing the node's connections is expensive, so workers that are due together share one list. */
@@ -14,6 +15,7 @@
 struct other_use {
     uint64_t epoch;
     uint64_t used_ms;          /* 0: none */
+    uint64_t connected_ms;     /* see struct worker_use */
     uint64_t awaited_until_ms; /* see idle_await_proxy */
 };
 
@@ -60,6 +62,14 @@ void idle_record_use(struct idle *idle, const char *name)
 {
     struct other_use *use = other_use_of(idle, name);
     if (use != NULL) use->used_ms = clock_boot_ms();
+}
+
+void idle_record_visit(struct idle *idle, const char *name, uint64_t unused_ms)
+{
+    struct other_use *use = other_use_of(idle, name);
+    if (use == NULL) return;
+    use->connected_ms = clock_boot_ms();
+    use->used_ms = MAX(use->used_ms, use->connected_ms - MIN(use->connected_ms, unused_ms));
 }
 
 void idle_await_proxy(struct idle *idle, const char *name)
@@ -109,12 +119,15 @@ static void record_private_port(struct idle *idle, struct other_use *use, uint32
     if (!g_hash_table_contains(silences, GUINT_TO_POINTER(port))) use->awaited_until_ms = 0;
 }
 
-/* Counts the last data on the connections to the worker's ports as use. */
-static void record_connections(struct idle *idle, const char *name, struct other_use *use)
+/* Counts the last data on the connections to the worker's ports as use. On those of a connected
+ * proxy, that may be a heartbeat. */
+static void record_connections(struct idle *idle, const char *name, struct other_use *use,
+                               bool is_connected)
 {
     const Brood__ChildSpec *spec = manager_assignment(idle->manager, name)->spec;
     const Brood__ChildStatus *status = manager_status(idle->manager, name);
     EACH_REPEATED (const Brood__PortEntry, port, status, ports) {
+        if (is_connected && expose_has_port(spec, port->key) && !spec->expose->publish) continue;
         if (!spec_port_is_private(spec, port->key)) record_node_port(idle, use, port->value);
         else record_private_port(idle, use, port->value, status->pid);
     }
@@ -125,6 +138,7 @@ void idle_add_use(struct idle *idle, const char *name, struct worker_use *use)
     struct other_use *other = other_use_of(idle, name);
     if (other == NULL) return;
     if (clock_boot_ms() < other->awaited_until_ms) use->is_in_use = true;
-    if (!use->is_in_use) record_connections(idle, name, other);
+    if (!use->is_in_use) record_connections(idle, name, other, use->is_connected);
     use->other_ms = other->used_ms;
+    use->connected_ms = other->connected_ms;
 }

@@ -20,6 +20,8 @@ void idle_free(struct idle *idle);
 /* A worker is being used or is about to be, which keeps it awake for its idle_ms unless it is
  * already being stopped. */
 void idle_record_use(struct idle *idle, const char *name);
+/* A proxy has had connections to the worker until now, and they were last used `unused_ms` ago. */
+void idle_record_visit(struct idle *idle, const char *name, uint64_t unused_ms);
 /* A proxy without a link may have streams or held responses, and needs time to report them again.
  */
 void idle_await_proxy(struct idle *idle, const char *name);

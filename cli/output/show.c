@@ -395,6 +395,10 @@ static void show_usage(const Brood__ChildUsage *usage)
     text_field("memory", memory);
     if (usage->processes > 0) show_field("processes", "%u", usage->processes);
     show_field("storage i/o", "%s read, %s written", input, output);
+    text_field("kept awake by", usage->kept_awake_by);
+    if (!usage->has_sleeps_in_ms) return;
+    g_autofree char *left = human_format_duration((int64_t)usage->sleeps_in_ms);
+    show_field("sleeps", "in %s, unless it is used", left);
 }
 
 static void show_inbox(const char *name, const Brood__InboxCounts *inbox)

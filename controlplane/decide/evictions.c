@@ -188,7 +188,8 @@ static void ask_for_places(const struct state *state, const char *service, uint3
     EACH_NODE (node, state, NULL) {
         if (!can_respond(node) || !g_hash_table_contains(used, node->name)) continue;
         struct unused_query query = {node, service,
-                                     MIN(missing + SPARE_CANDIDATES, LIMIT_UNUSED_WORKERS)};
+                                     MIN(missing + SPARE_CANDIDATES, LIMIT_UNUSED_WORKERS),
+                                     service_is_saturated(state, service)};
         g_array_append_val(queries, query);
     }
 }
@@ -214,7 +215,7 @@ static void ask_for_memory(const struct state *state, const GPtrArray *unplaced,
     EACH_NODE (node, state, NULL) {
         EACH_POINTER (const struct child_record, worker, unplaced) {
             if (!worker_needs_memory_on(state, worker, node)) continue;
-            struct unused_query query = {node, NULL, LIMIT_UNUSED_WORKERS};
+            struct unused_query query = {node, NULL, LIMIT_UNUSED_WORKERS, false};
             g_array_append_val(queries, query);
             break;
         }

@@ -24,6 +24,7 @@ struct unused_query {
     const struct node_record *node;
     const char *service; /* NULL: workers of any service that have a memory limit */
     uint32_t count;
+    bool is_refusing; /* the service is saturated */
 };
 /* Begins a round. Returns its struct unused_query, which the caller unrefs; none if no worker needs
  * to give way. Cost: O(nodes) for each crowded service and for each worker that lacks memory. */

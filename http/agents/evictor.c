@@ -138,6 +138,7 @@ static void send_query(struct evictor *evictor, const struct unused_query *quest
     Brood__UnusedQuery body = BROOD__UNUSED_QUERY__INIT;
     body.service = (char *)question->service;
     MESSAGE_SET(&body, count, question->count);
+    if (question->is_refusing) MESSAGE_SET(&body, is_refusing, true);
     struct exchange *query = g_new0(struct exchange, 1);
     size_t size;
     query->body = json_encode_text(&body.base, &size);

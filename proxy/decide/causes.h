@@ -35,6 +35,8 @@ CAUSE(INCOMPLETE_RESPONSE, "incomplete_response", 502, "http_response_incomplete
       "The program's response broke off.")
 CAUSE(REVOKED, "revoked", 502, "connection_terminated",
       "The connection to the program was closed. It may have executed the request.")
+CAUSE(GAVE_WAY, "gave_way", 502, "connection_terminated",
+      "The program was stopped to make room for another. It may have executed the request.")
 /* Not 503, which invites the client to repeat a request that has been executed. */
 CAUSE(SAVE_FAILED, "save_failed", 502, "proxy_internal_error",
       "The request may have been executed, but its changes are not confirmed as saved.")

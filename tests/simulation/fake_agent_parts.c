@@ -5,6 +5,8 @@
 #include "agent/launch/worker_libraries.h"
 #include "agent/leave/stop_signal.h"
 #include "agent/session/loop_thread.h"
+#include "agent/sleep/cpu_meter.h"
+#include "agent/sleep/wakefulness.h"
 #include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/key_checks.h"
@@ -229,6 +231,20 @@ void usage_start(struct usage *usage, const char *cgroup)
 void usage_close(struct usage *usage)
 {
     (void)usage;
+}
+
+/* Simulated processes have no CPU time. */
+bool cpu_meter_read(const struct process_owner *owner, struct cpu_time *time)
+{
+    (void)owner, (void)time;
+    return false;
+}
+
+void wakefulness_name_holders(const struct manager *manager, const char *service,
+                              void (*name_holder)(const char *name, const char *text, void *data),
+                              void *data)
+{
+    (void)manager, (void)service, (void)name_holder, (void)data;
 }
 
 struct process_watch *process_watch_open(uv_loop_t *loop, const struct manager *manager,

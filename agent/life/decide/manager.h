@@ -7,6 +7,7 @@
 
 #include "agent/lease/decide/lease.h"
 #include "agent/life/decide/child_exit.h"
+#include "agent/life/decide/computing.h"
 #include "agent/life/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <glib.h>
@@ -122,6 +123,9 @@ struct worker_use {
     bool is_in_use;      /* a request, a commit or a `brood exec` is in progress */
     uint64_t channel_ms; /* the last traffic on its channel; 0: none */
     uint64_t other_ms;   /* its last other use; 0: none */
+    /* A silent connection through a proxy keeps it awake, but is not use. */
+    bool is_connected;
+    uint64_t connected_ms; /* when it last had one; 0: never */
 };
 /* What changes too often to be events. The functions must not step the manager. */
 struct manager_queries {
@@ -129,6 +133,9 @@ struct manager_queries {
     struct worker_use (*use)(const char *name, void *data);
     bool (*warden_has_read)(void *data); /* all that it was sent; may be NULL */
     void *data;
+    /* Reads the CPU time of a worker, or returns false. May be NULL. */
+    bool (*cpu_time)(const Brood__ChildSpec *spec, const Brood__ChildStatus *status,
+                     struct cpu_time *time, void *data);
 };
 /* Copies `queries`. Without them, no child has calls or is used. */
 void manager_set_queries(struct manager *manager, const struct manager_queries *queries);
@@ -164,6 +171,29 @@ bool manager_delays_stop(const struct manager *manager, const char *name);
 uint64_t manager_unused_since_ms(const struct manager *manager, const char *name, uint64_t now_ms);
 /* Whether an idle stop of the worker has begun, and has not been cancelled. */
 bool manager_falls_asleep(const struct manager *manager, const char *name);
+/* Whether that stop is for another key's sake. */
+bool manager_gives_way(const struct manager *manager, const char *name);
+
+enum wakefulness {
+    AWAKE_NOT_SERVING, /* it is not a running worker, or is being stopped */
+    AWAKE_IN_USE,
+    AWAKE_COMPUTING,
+    AWAKE_BUSY_CHECK,
+    AWAKE_FAILED_HANDOFF,
+    AWAKE_RELEASE,
+    AWAKE_OUTAGE,
+    AWAKE_NO_IDLE,
+    AWAKE_CONNECTED,
+    AWAKE_UNUSED,
+};
+struct sleep_outlook {
+    enum wakefulness reason;
+    uint64_t left_ms; /* AWAKE_UNUSED: until it sleeps. AWAKE_COMPUTING: until max_background */
+};
+/* Why the worker is awake. `is_active` says that it is known to use the processor just now, which
+ * the manager itself would notice only when a decision depends on it. */
+struct sleep_outlook manager_sleep_outlook(const struct manager *manager, const char *name,
+                                           bool is_active, uint64_t now_ms);
 /* Which checks the agent should run for a child. */
 enum manager_watch {
     WATCH_NOTHING,   /* no process is alive */

@@ -5,6 +5,7 @@
 
 #include "agent/helpers/warden/protocol.h"
 #include "agent/life/decide/child_exit.h"
+#include "agent/life/decide/computing.h"
 #include "agent/life/decide/manager_life.h"
 #include "agent/life/decide/start_failure.h"
 #include "lib/model/schema/agent.pb-c.h"
@@ -14,6 +15,7 @@
 /* The phases of a stop that needs the child's state or consent: see manager_stop.c. */
 enum stop_phase {
     STOP_NONE,
+    STOP_WATCHING, /* it is to give way, unless it turns out to be computing */
     STOP_CHECKING, /* on_demand.busy is running */
     STOP_DELAYING, /* it serves until its stop delay ends */
     /* In the following phases the gate is closed. */
@@ -32,10 +34,13 @@ struct stop_progress {
 
 /* Of a worker's process: see manager_sleep.c. */
 struct sleep_plan {
-    bool is_wanted;           /* it is unused, and should be stopped */
-    bool is_evicted;          /* it is wanted because another worker needs its place */
-    bool has_broken_check;    /* its last busy check could not be run */
-    uint64_t used_ms;         /* its last use was no earlier than this */
+    bool is_wanted;        /* it is unused, and should be stopped */
+    bool is_evicted;       /* it is wanted because another worker needs its place */
+    bool has_broken_check; /* its last busy check could not be run */
+    bool has_passed_check; /* its last busy check has kept it awake */
+    uint64_t used_ms;      /* its last use, apart from computing, was no earlier than this */
+    uint64_t connected_ms; /* nor was its last silent connection */
+    struct computing computing;
     uint64_t review_ms;       /* its use is not examined before then */
     uint64_t paused_until_ms; /* it has left a hand-off unanswered */
 };

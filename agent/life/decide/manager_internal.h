@@ -75,6 +75,11 @@ bool manager_is_used_after(const struct manager *manager, const struct child *ch
                            uint64_t since_ms);
 /* Whether use forbids an idle stop that the servers offer. */
 bool manager_declines_sleep(const struct manager *manager, const struct child *child);
+/* For a worker that is to give way: reads its CPU time, and returns for how long it must be watched
+ * before manager_end_watch can tell whether it computes; 0 if it does not. */
+uint64_t manager_begin_watch(const struct manager *manager, struct child *child);
+/* Returns CPU_UNKNOWN if it must be watched until COMPUTING_WATCH_MS have passed. */
+enum cpu_verdict manager_end_watch(const struct manager *manager, struct child *child);
 /* Handles EVENT_SLEEP. Call manager_advance_stop afterwards. */
 bool manager_step_sleep(struct manager *manager, const struct manager_event *event, GError **error);
 

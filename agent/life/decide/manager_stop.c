@@ -23,7 +23,8 @@
 /* The phases that may follow each phase. */
 /* clang-format off */
 static const unsigned transitions[] = {
-    [STOP_NONE]     = 1u << STOP_NONE | 1u << STOP_CHECKING | 1u << STOP_DELAYING | 1u << STOP_DRAINING,
+    [STOP_NONE]     = 1u << STOP_NONE | 1u << STOP_WATCHING | 1u << STOP_CHECKING | 1u << STOP_DELAYING | 1u << STOP_DRAINING,
+    [STOP_WATCHING] = 1u << STOP_NONE | 1u << STOP_CHECKING | 1u << STOP_DRAINING,
     [STOP_CHECKING] = 1u << STOP_NONE | 1u << STOP_DRAINING,
     [STOP_DELAYING] = 1u << STOP_NONE | 1u << STOP_DRAINING,
     [STOP_DRAINING] = 1u << STOP_NONE | 1u << STOP_ASKING,
@@ -91,6 +92,12 @@ bool manager_falls_asleep(const struct manager *manager, const char *name)
     if (child == NULL || child->state == CHILD_DISOWNED) return false;
     if (!child_has_handed_off(child)) return is_idle_stop(child);
     return child->status->handoff->cause == BROOD__PLANNED_STOP__CAUSE__IDLE;
+}
+
+bool manager_gives_way(const struct manager *manager, const char *name)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    return child != NULL && child->sleep.is_evicted;
 }
 
 /* ---------------------------------------------------------------- the gate */
@@ -233,6 +240,43 @@ static bool conclude_unasked(struct manager *manager, struct child *child, const
 
 /* ---------------------------------------------------------------- phases */
 
+static void check_or_drain(struct manager *manager, struct child *child)
+{
+    if (spec_on_demand(child->assignment->spec)->busy != NULL) {
+        enter(manager, child, STOP_CHECKING);
+        manager_add_effect(manager, child, EFFECT_BUSY_CHECK);
+    } else {
+        enter(manager, child, STOP_DRAINING);
+    }
+}
+
+/* Only a worker that gives way needs this. Any other has been watched while `idle` passed. */
+static void begin_watch(struct manager *manager, struct child *child)
+{
+    uint64_t watch_ms = child->sleep.is_evicted ? manager_begin_watch(manager, child) : 0;
+    if (watch_ms == 0) {
+        check_or_drain(manager, child);
+        return;
+    }
+    enter(manager, child, STOP_WATCHING);
+    child->stop.poll_ms += watch_ms;
+}
+
+/* A request that has come and gone meanwhile does not cancel the stop, or a tab that polls often
+ * enough would never give way. Computing is not recorded as use, which would extend its bound. */
+static void follow_watch(struct manager *manager, struct child *child)
+{
+    if (manager->now_ms < child->stop.poll_ms) return;
+    switch (manager_end_watch(manager, child)) {
+    case CPU_UNKNOWN: child->stop.poll_ms = child->stop.since_ms + COMPUTING_WATCH_MS; break;
+    case CPU_COMPUTES: switch_request(manager, child, REQUEST_NONE); break;
+    case CPU_RESTS:
+        child->stop.began_ms = manager->now_ms;
+        if (manager_is_used_after(manager, child, manager->now_ms)) cancel(manager, child, NULL);
+        else check_or_drain(manager, child);
+    }
+}
+
 /* An unused worker has no clients that a stop delay could serve. */
 static void begin(struct manager *manager, struct child *child)
 {
@@ -243,11 +287,8 @@ static void begin(struct manager *manager, struct child *child)
         enter(manager, child, STOP_DELAYING);
     } else if (child->stop.request != REQUEST_SLEEP && manager_declines_sleep(manager, child)) {
         cancel(manager, child, NULL);
-    } else if (spec_on_demand(child->assignment->spec)->busy != NULL) {
-        enter(manager, child, STOP_CHECKING);
-        manager_add_effect(manager, child, EFFECT_BUSY_CHECK);
     } else {
-        enter(manager, child, STOP_DRAINING);
+        begin_watch(manager, child);
     }
 }
 
@@ -311,6 +352,7 @@ bool manager_follow_stop(struct manager *manager, struct child *child)
                                 loses ? "the child exited or failed its health check" : NULL, true);
     }
     if (stop->phase == STOP_NONE) begin(manager, child);
+    if (stop->phase == STOP_WATCHING) follow_watch(manager, child);
     /* A check that a new spec has removed has no result. */
     if (stop->phase == STOP_CHECKING && spec_on_demand(child->assignment->spec)->busy == NULL)
         enter(manager, child, STOP_DRAINING);
@@ -325,6 +367,7 @@ uint64_t manager_stop_due_ms(const struct child *child)
     switch (child->stop.phase) {
     case STOP_NONE: return manager_sleep_due_ms(child);
     case STOP_DELAYING: return child_delay_review_ms(child);
+    case STOP_WATCHING:
     case STOP_DRAINING: return child->stop.poll_ms;
     case STOP_CHECKING:
     case STOP_ASKING: break;
@@ -367,6 +410,7 @@ bool manager_step_busy_result(struct manager *manager, const struct manager_even
     else if (event->is_busy) cancel(manager, child, NULL);
     else enter(manager, child, STOP_DRAINING);
     child->sleep.has_broken_check = event->error_text != NULL;
+    child->sleep.has_passed_check = event->error_text != NULL || event->is_busy;
     return true;
 }
 

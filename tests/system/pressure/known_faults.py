@@ -59,20 +59,6 @@ def one_upload_locks_a_visitor_out(setting, load):
     return load.action == "upload" and setting.max_size and setting.durable_responses
 
 
-@known_fault(
-    {ISOLATION}, "gets 429", Setting(SITE, max_running=2, idle_s=3), Load("open_tab", keys=2)
-)
-def forgotten_tabs_lock_new_users_out(setting, load):
-    """A worker with a silent WebSocket does not give way."""
-    return load.action == "open_tab" and load.fills_the_service(setting)
-
-
-@known_fault({ONCE}, "lacks", Setting(SITE, idle_s=3), Load("compute"))
-def computation_is_ended_as_idle(setting, load):
-    """Only requests count as use, so it sleeps or gives way."""
-    return load.action == "compute" and (setting.idle_s or setting.max_running)
-
-
 # ---------------------------------------------------------------- data and releases
 
 

@@ -39,6 +39,8 @@ EXAMPLES = {
     "failing_alarms": (Setting(ROOM, max_running=3), Load("fail", "alarm", keys=3)),
     "calls_to_sleepers": (Setting(ROOM, max_running=3), Load("visit", "call", keys=3)),
     "more_senders_than_places": (Setting(ROOM, max_running=2), Load("visit", "message", keys=8)),
+    "forgotten_tabs": (Setting(SITE, max_running=2, idle_s=3), Load("open_tab", keys=2)),
+    "computation": (Setting(SITE, idle_s=3), Load("compute")),
     "very_slow_handler": (Setting(ROOM), Load("very_slow")),
     "poison_message": (Setting(ROOM), Load("exit", "message")),
     "burst_of_messages": (

@@ -13,6 +13,7 @@ Suite *options_suite(void);
 Suite *exit_code_suite(void);
 Suite *notifier_suite(void);
 Suite *release_suite(void);
+Suite *activity_suite(void);
 Suite *response_hold_suite(void);
 Suite *offers_suite(void);
 Suite *shutdown_plan_suite(void);

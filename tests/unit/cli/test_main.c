@@ -12,6 +12,7 @@ int main(void)
     srunner_add_suite(runner, exit_code_suite());
     srunner_add_suite(runner, notifier_suite());
     srunner_add_suite(runner, release_suite());
+    srunner_add_suite(runner, activity_suite());
     srunner_add_suite(runner, response_hold_suite());
     srunner_add_suite(runner, offers_suite());
     srunner_add_suite(runner, shutdown_plan_suite());

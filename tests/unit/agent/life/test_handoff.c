@@ -265,6 +265,91 @@ START_TEST(a_request_at_the_closed_gate_cancels_sleep_without_a_report)
 }
 END_TEST
 
+static struct cpu_time cpu;
+
+static bool query_cpu_time(const Brood__ChildSpec *spec, const Brood__ChildStatus *status,
+                           struct cpu_time *time, void *data)
+{
+    (void)spec, (void)status, (void)data;
+    *time = cpu;
+    return true;
+}
+
+static void running_with_cpu_time(void)
+{
+    cpu = (struct cpu_time){};
+    manager_set_queries(
+        s->manager, &(struct manager_queries){query_calls, query_use, .cpu_time = query_cpu_time});
+    running(WORKER);
+}
+
+/* Lets time pass while the worker runs and waits for these shares of it. Returns the time at which
+ * it was stopped, or 0. */
+static uint64_t spend(uint64_t until_ms, unsigned ran_percent, unsigned waited_percent)
+{
+    uint64_t step_ms = until_ms > 100000 ? 1000 : 50;
+    while (cpu.at_us < until_ms * 1000) {
+        cpu.at_us += step_ms * 1000;
+        cpu.ran_us += step_ms * 10 * ran_percent;
+        cpu.waited_us += step_ms * 10 * waited_percent;
+        at(s, cpu.at_us / 1000), timer(s);
+        if (strstr(s->text->str, "stop web") != NULL) return cpu.at_us / 1000;
+    }
+    return 0;
+}
+
+START_TEST(a_worker_sleeps_when_idle_has_passed_since_it_computed)
+{
+    /* It runs freely, pauses often, is starved, or does not get a processor at all. */
+    static const unsigned loads[][2] = {{100, 0}, {10, 0}, {1, 90}, {0, 100}};
+    running_with_cpu_time();
+    ck_assert_uint_eq(spend(5000, loads[_i][0], loads[_i][1]), 0);
+    ck_assert_int_eq(manager_sleep_outlook(s->manager, "web", false, 5000).reason, AWAKE_COMPUTING);
+    ck_assert_uint_eq(spend(9000, 0, 0), 6000);
+}
+END_TEST
+
+START_TEST(timers_that_wait_for_a_processor_and_the_work_of_a_start_are_not_computing)
+{
+    running_with_cpu_time();
+    spend(500, 100, 0);
+    ck_assert_uint_eq(spend(9000, 1, 60), 1000);
+}
+END_TEST
+
+START_TEST(computing_counts_only_until_max_background_has_passed)
+{
+    const uint64_t bound_ms = 12 * 3600 * 1000;
+    running_with_cpu_time();
+    ck_assert_uint_eq(spend(2 * bound_ms, 100, 0), bound_ms);
+}
+END_TEST
+
+START_TEST(a_worker_that_has_worked_gives_way_only_if_it_is_seen_to_rest)
+{
+    use.is_connected = true;
+    running_with_cpu_time();
+    spend(200, 100, 0);
+    ck_assert(evicted() && admits());
+    ck_assert_uint_eq(spend(200 + COMPUTING_WATCH_MS, 100, 0), 0);
+    ck_assert(!manager_falls_asleep(s->manager, "web") && !evicted());
+    ck_assert_uint_eq(spend(1700, 100, 0), 0);
+    ck_assert(evicted());
+    ck_assert_uint_eq(spend(9000, 0, 0), 1700 + COMPUTING_WATCH_MS);
+}
+END_TEST
+
+START_TEST(a_silent_connection_keeps_a_worker_awake_but_is_not_its_last_use)
+{
+    use = (struct worker_use){.other_ms = 100, .is_connected = true};
+    running_with_cpu_time();
+    ck_assert_uint_eq(spend(5000, 0, 0), 0);
+    ck_assert_uint_eq(manager_unused_since_ms(s->manager, "web", 5000), 100);
+    ck_assert(evicted());
+    expect(s, SIGNALLED);
+}
+END_TEST
+
 START_TEST(a_worker_does_not_sleep_in_an_outage_or_while_it_is_watched)
 {
     running(WORKER " watched=1"), expect_wake(s, UINT64_MAX);
@@ -482,6 +567,12 @@ Suite *suite_handoff(void)
     tcase_add_test(tests, calls_that_do_not_finish_cancel_only_an_offered_stop);
     tcase_add_test(tests, a_worker_sleeps_when_idle_has_passed_since_its_last_use);
     tcase_add_test(tests, a_request_at_the_closed_gate_cancels_sleep_without_a_report);
+    tcase_add_loop_test(tests, a_worker_sleeps_when_idle_has_passed_since_it_computed, 0, 4);
+    tcase_add_test(tests,
+                   timers_that_wait_for_a_processor_and_the_work_of_a_start_are_not_computing);
+    tcase_add_test(tests, computing_counts_only_until_max_background_has_passed);
+    tcase_add_test(tests, a_worker_that_has_worked_gives_way_only_if_it_is_seen_to_rest);
+    tcase_add_test(tests, a_silent_connection_keeps_a_worker_awake_but_is_not_its_last_use);
     tcase_add_test(tests, a_worker_does_not_sleep_in_an_outage_or_while_it_is_watched);
     tcase_add_test(tests, a_worker_that_refuses_to_sleep_is_asked_again_later);
     tcase_add_test(tests, a_busy_worker_counts_as_used);
