@@ -30,7 +30,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 time.sleep(0.2)
         if self.path == "/compute":
             flag.touch()
-            os.system(f"setsid sh -c 'while /usr/bin/test -e {flag}; do :; done' &")
+            loop = f"while /usr/bin/test -e {flag} && kill -0 {os.getpid()}; do :; done"
+            os.system(f"setsid sh -c '{loop}' &")
+            sum(range(10**7))  # so that it has something to lose by the time of the response
         if self.path == "/finish":
             flag.unlink()
         self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
@@ -104,7 +106,6 @@ def test_a_key_that_computes_stays_awake_beside_one_that_only_has_timers_and_che
 def test_a_computation_keeps_its_place_and_is_named_until_max_background_has_passed(cluster):
     deploy_notebooks(cluster, {"max_running": 1})
     assert get("alice", "/compute") == 200
-    wait_until("it has begun", lambda: "a computation" in show(cluster, "alice"))
 
     def is_named():
         assert get("bob") == 429
