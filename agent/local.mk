@@ -27,6 +27,8 @@ agent_libagent_a_SOURCES = \
 	agent/exposure/listener_store.c agent/exposure/listener_store.h \
 	agent/exposure/port_filter.c agent/exposure/port_filter.h \
 	agent/exposure/relay_host.c agent/exposure/relay_host.h \
+	agent/isolation/decide/flow_share.c agent/isolation/decide/flow_share.h \
+	agent/isolation/node_flows.c agent/isolation/node_flows.h \
 	agent/isolation/exceeded_limits.c agent/isolation/exceeded_limits.h \
 	agent/isolation/node_isolation.c agent/isolation/node_isolation.h \
 	agent/isolation/outbound_file.c agent/isolation/outbound_file.h \

@@ -6,6 +6,7 @@
 #include "agent/isolation/decide/outbound_rules.h"
 #include "agent/isolation/decide/packets.h"
 #include "agent/isolation/decide/resolv_conf.h"
+#include "agent/isolation/node_flows.h"
 #include "agent/isolation/own_addresses.h"
 #include "agent/isolation/syscall_filter.h"
 #include "lib/base/address.h"
@@ -27,8 +28,8 @@
 #include <stdio.h>
 #include <sys/resource.h>
 
-#define SOCKETS_MAX 4096 /* so that one child cannot take all of the node's ports */
-#define CROWDED_SOCKETS (SOCKETS_MAX / 2)
+#define OTHER_DESCRIPTORS 16
+#define REPORT_PAUSE_MS 10000
 #define SWEEP_MS 1000
 #define SLIRP_BUFFER_SIZE (128 * 1024) /* it has two for each connection */
 #define PACKETS_PER_TURN 64
@@ -50,7 +51,8 @@ struct gateway {
     char **allow;
     struct outbound_rules *rules; /* NULL while they are unknown */
     struct name_servers name_servers;
-    uint64_t rules_until_ms, next_sweep_ms;
+    uint64_t rules_until_ms, next_sweep_ms, next_report_ms;
+    struct outbound_flows flows;
     uint64_t needed_until_ms; /* because of recent packets */
     GHashTable *sockets;      /* the set of libslirp's descriptors */
     GArray *sources;          /* struct pollfd: ours, and then those of libslirp */
@@ -78,7 +80,7 @@ static const char *read_file(int directory, const char *path)
     return text;
 }
 
-/* Reading fails while the child has used up all descriptors, and its connections must go on. */
+/* If reading fails for lack of resources, the child's connections must go on. */
 static void refresh_rules(struct gateway *gateway)
 {
     const char *text = read_file(AT_FDCWD, "/etc/resolv.conf");
@@ -128,6 +130,33 @@ static bool admit(const struct gateway *gateway, const struct packet_header *hea
     if (!admit_address(gateway, header, &header->destination)) return false;
     if (!address_translate_to_ip4(&header->destination, &translated)) return true;
     return admit_address(gateway, header, &translated);
+}
+
+/* ---------------------------------------------------------------- the child's share */
+
+static void report_limit(struct gateway *gateway)
+{
+    if (clock_boot_ms() < gateway->next_report_ms) return;
+    gateway->next_report_ms = clock_boot_ms() + REPORT_PAUSE_MS;
+    send(GATEWAY_CONTROL_FD, &(char){GATEWAY_LIMITED}, 1, MSG_NOSIGNAL | MSG_DONTWAIT);
+}
+
+static bool admit_flow(struct gateway *gateway, const struct packet_header *header)
+{
+    if (header->kind == PACKET_LATER_SEGMENT) return true;
+    struct flow_share *share = &gateway->flows.share;
+    node_flows_update(&gateway->flows, g_hash_table_size(gateway->sockets));
+    bool is_admitted = header->kind == PACKET_DATAGRAM ? flow_share_admit_datagram(share, header)
+                                                       : flow_share_admit_connection(share);
+    if (!is_admitted) report_limit(gateway);
+    return is_admitted;
+}
+
+/* libslirp tells only the child when the kernel has no port for it, but leaves errno set. */
+static bool lacked_port(const struct packet_header *header, int error)
+{
+    if (header->kind == PACKET_LATER_SEGMENT) return false;
+    return error == (header->kind == PACKET_DATAGRAM ? EAGAIN : EADDRNOTAVAIL);
 }
 
 /* ---------------------------------------------------------------- packets */
@@ -228,7 +257,9 @@ static void handle_packet(struct gateway *gateway, uint8_t *frame, size_t size)
         refresh_rules(gateway);
     if (gateway->rules == NULL) return;
     const struct in6_addr *name_server = find_name_server(gateway, &header);
-    if (name_server == NULL && !admit(gateway, &header)) {
+    bool is_admitted = name_server != NULL || admit(gateway, &header);
+    if (is_admitted) is_admitted = admit_flow(gateway, &header);
+    if (!is_admitted) {
         uint8_t refusal[PACKET_CONTROL_SIZE_MAX];
         send_to_child(refusal, packet_write_refusal(packet, &header, refusal));
         return;
@@ -236,7 +267,10 @@ static void handle_packet(struct gateway *gateway, uint8_t *frame, size_t size)
     record_packet(gateway, &header);
     /* The query seems to come from the alias, so the reply shows which one it was. */
     if (name_server != NULL) packet_forward(packet, &header, name_server);
+    errno = 0;
     send_to_slirp(gateway->slirp, header.is_ip4 ? ETHERTYPE_IP : ETHERTYPE_IPV6, frame, size);
+    if (lacked_port(&header, errno) && flow_share_is_large(&gateway->flows.share))
+        report_limit(gateway);
 }
 
 static void read_packets(struct gateway *gateway)
@@ -301,9 +335,12 @@ static void ignore_error(const char *message G_GNUC_UNUSED, void *data G_GNUC_UN
 {
 }
 
+/* libslirp calls this before it uses the socket, and even if it could not create one. */
 static void add_socket(int fd, void *data)
 {
     const struct gateway *gateway = data;
+    if (fd < 0) return;
+    node_flows_confine(&gateway->flows, fd);
     g_hash_table_add(gateway->sockets, GINT_TO_POINTER(fd));
 }
 
@@ -386,7 +423,7 @@ static void reset_unfinished_connections(const struct gateway *gateway)
  * for the peer forever. Such connections must not use up the sockets. */
 static void sweep_half_closed_connections(struct gateway *gateway)
 {
-    if (g_hash_table_size(gateway->sockets) < CROWDED_SOCKETS) return;
+    if (g_hash_table_size(gateway->sockets) < gateway->flows.share.sockets_max / 2) return;
     if (clock_boot_ms() < gateway->next_sweep_ms) return;
     gateway->next_sweep_ms = clock_boot_ms() + SWEEP_MS;
     EACH_HASH_KEY (const void, socket, gateway->sockets) {
@@ -399,10 +436,12 @@ static void sweep_half_closed_connections(struct gateway *gateway)
 /* ---------------------------------------------------------------- the process */
 
 /* libslirp would keep the socket of an unanswered DNS query for minutes, so only those of TCP
- * count. */
-static bool is_idle(const struct gateway *gateway)
+ * count. The next gateway would not know that the child has had many flows. */
+static bool is_idle(struct gateway *gateway)
 {
     if (clock_boot_ms() < gateway->needed_until_ms) return false;
+    node_flows_update(&gateway->flows, 0);
+    if (flow_share_is_large(&gateway->flows.share)) return false;
     EACH_HASH_KEY (const void, socket, gateway->sockets)
         if (examine(GPOINTER_TO_INT(socket)).tcpi_state != 0) return false;
     return true;
@@ -429,12 +468,18 @@ static bool run_turn(struct gateway *gateway, bool *has_ended)
     return count > 0;
 }
 
-static void drop_privileges(void)
+/* Returns how many sockets the child may have. */
+static unsigned limit_descriptors(void)
 {
     struct rlimit files;
     if (getrlimit(RLIMIT_NOFILE, &files) != 0) fail("read its limits");
-    files.rlim_cur = files.rlim_max = MIN(files.rlim_max, SOCKETS_MAX);
+    files.rlim_cur = files.rlim_max = MIN(files.rlim_max, FLOW_SOCKETS_MAX + OTHER_DESCRIPTORS);
     if (setrlimit(RLIMIT_NOFILE, &files) != 0) fail("limit its sockets");
+    return (unsigned)(files.rlim_cur - MIN(files.rlim_cur, OTHER_DESCRIPTORS));
+}
+
+static void drop_privileges(void)
+{
     if (!helper_user_become(GATEWAY_UID)) fail("change its user");
     if (!syscall_filter_confine_gateway()) fail("load its system call filter");
 }
@@ -450,6 +495,7 @@ int main(int count, char **arguments)
     if (gateway.directory < 0) fail("open the agent's data directory");
     gateway.has_api = g_strcmp0(arguments[2], GATEWAY_API_ARGUMENT) == 0;
     gateway.allow = arguments + (gateway.has_api ? 3 : 2);
+    gateway.flows.share.sockets_max = limit_descriptors();
     drop_privileges();
     gateway.routes = own_addresses_open();
     if (gateway.routes < 0) fail("ask for routes");
@@ -469,7 +515,7 @@ int main(int count, char **arguments)
         bool had_events = run_turn(&gateway, &has_ended);
         if (had_events || !is_idle(&gateway)) continue;
         /* Packets that arrive from now on wait in the TUN device for the next gateway. */
-        send(GATEWAY_CONTROL_FD, "", 1, MSG_NOSIGNAL);
+        send(GATEWAY_CONTROL_FD, &(char){GATEWAY_IDLE}, 1, MSG_NOSIGNAL);
         _exit(EXIT_SUCCESS);
     }
     uint64_t end_ms = clock_boot_ms() + END_MS;

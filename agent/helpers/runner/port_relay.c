@@ -1,4 +1,5 @@
 #include "agent/helpers/runner/port_relay.h"
+#include "agent/isolation/node_flows.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/socket_owner.h"
 #include <errno.h>
@@ -17,7 +18,6 @@
 #define EVENTS_PER_TURN 64
 #define OTHER_DESCRIPTORS 384 /* the runner's own, mostly for measuring a deep directory */
 #define CONNECTIONS_MAX 65536
-#define OUTBOUND_MAX 4096 /* so that one child cannot take all of the node's ports */
 #define STREAM (SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC)
 #define ALL_EVENTS (EPOLLIN | EPOLLOUT | EPOLLPRI | EPOLLRDHUP | EPOLLET)
 
@@ -55,6 +55,8 @@ struct port_relay {
     GPtrArray *listeners;
     GQueue connections, closed; /* the latter may still have events in this turn */
     unsigned outbound_count;
+    struct outbound_flows flows;
+    bool was_limited; /* in this turn */
 };
 
 static bool watch(const struct port_relay *relay, int operation, struct socket *socket)
@@ -160,23 +162,30 @@ static void advance(struct port_relay *relay, struct connection *connection)
 /* ---------------------------------------------------------------- connecting */
 
 struct node_socket {
-    int network, family, fd;
+    struct port_relay *relay;
+    int family, fd;
 };
 
 static void *open_in_thread(void *data)
 {
     struct node_socket *request = data;
-    if (setns(request->network, CLONE_NEWNET) == 0)
+    struct port_relay *relay = request->relay;
+    if (setns(relay->node_network, CLONE_NEWNET) != 0) return NULL;
+    node_flows_update(&relay->flows, relay->outbound_count - 1); /* without the new one */
+    if (flow_share_admit_connection(&relay->flows.share))
         request->fd = socket(request->family, STREAM, 0);
-    if (request->fd >= 0) socket_disown(request->fd);
+    else relay->was_limited = true;
+    if (request->fd < 0) return NULL;
+    socket_disown(request->fd);
+    node_flows_confine(&relay->flows, request->fd);
     return NULL;
 }
 
 /* The main thread must never leave the private network, because checks and `brood exec` enter the
  * namespace that it has at the moment. */
-static int open_on_node(const struct port_relay *relay, int family)
+static int open_on_node(struct port_relay *relay, int family)
 {
-    struct node_socket request = {relay->node_network, family, -1};
+    struct node_socket request = {relay, family, -1};
     pthread_t thread;
     if (pthread_create(&thread, NULL, open_in_thread, &request) == 0) pthread_join(thread, NULL);
     return request.fd;
@@ -214,7 +223,7 @@ static bool choose_address(const struct port_relay *relay, const struct connecti
     return is_ip4;
 }
 
-static bool begin_attempt(const struct port_relay *relay, struct socket *server,
+static bool begin_attempt(struct port_relay *relay, struct socket *server,
                           const union address *address)
 {
     int family = address->any.sa_family;
@@ -222,9 +231,12 @@ static bool begin_attempt(const struct port_relay *relay, struct socket *server,
                                                     : open_on_node(relay, family);
     if (server->fd < 0) return false;
     setsockopt(server->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int));
-    if (connect(server->fd, &address->any, sizeof *address) != 0 && errno != EINPROGRESS)
-        return false;
-    return watch(relay, EPOLL_CTL_ADD, server);
+    if (connect(server->fd, &address->any, sizeof *address) == 0 || errno == EINPROGRESS)
+        return watch(relay, EPOLL_CTL_ADD, server);
+    if (errno == EADDRNOTAVAIL && server->direction == RELAY_OUTBOUND &&
+        flow_share_is_large(&relay->flows.share))
+        relay->was_limited = true;
+    return false;
 }
 
 static void connect_next(struct port_relay *relay, struct connection *connection)
@@ -238,10 +250,9 @@ static void connect_next(struct port_relay *relay, struct connection *connection
     close_connection(relay, connection, true);
 }
 
-static bool has_room(const struct port_relay *relay, enum relay_direction direction)
+static bool has_room(const struct port_relay *relay)
 {
     struct rlimit files;
-    if (direction == RELAY_OUTBOUND && relay->outbound_count >= OUTBOUND_MAX) return false;
     if (getrlimit(RLIMIT_NOFILE, &files) != 0) return false;
     rlim_t reserved = MIN(OTHER_DESCRIPTORS, files.rlim_cur / 2);
     return relay->connections.length < MIN(CONNECTIONS_MAX, (files.rlim_cur - reserved) / 2);
@@ -251,7 +262,7 @@ static void accept_client(struct port_relay *relay, const struct socket *listene
 {
     int fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
     if (fd < 0) return;
-    if (!has_room(relay, listener->direction)) {
+    if (!has_room(relay)) {
         reset_and_close(fd);
         return;
     }
@@ -298,8 +309,9 @@ static void handle_event(struct port_relay *relay, struct socket *socket, uint32
 
 /* ---------------------------------------------------------------- the relay */
 
-void port_relay_run(struct port_relay *relay)
+bool port_relay_run(struct port_relay *relay)
 {
+    relay->was_limited = false;
     struct epoll_event events[EVENTS_PER_TURN];
     int count = epoll_wait(relay->epoll, events, EVENTS_PER_TURN, 0);
     for (int i = 0; i < count; i++) {
@@ -309,11 +321,14 @@ void port_relay_run(struct port_relay *relay)
     }
     while (relay->closed.length > 0)
         g_free(g_queue_pop_head_link(&relay->closed)->data);
+    return relay->was_limited;
 }
 
 struct port_relay *port_relay_new(int node_network)
 {
-    struct port_relay relay = {.epoll = epoll_create1(EPOLL_CLOEXEC), .node_network = node_network};
+    struct port_relay relay = {.epoll = epoll_create1(EPOLL_CLOEXEC),
+                               .node_network = node_network,
+                               .flows.share.sockets_max = FLOW_SOCKETS_MAX};
     if (relay.epoll < 0) return NULL;
     relay.listeners = g_ptr_array_new();
     return g_memdup2(&relay, sizeof relay);

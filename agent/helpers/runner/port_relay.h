@@ -29,8 +29,9 @@ void port_relay_close_inbound(struct port_relay *relay);
 
 /* A descriptor that is readable when port_relay_run has work. */
 int port_relay_descriptor(const struct port_relay *relay);
-/* The process must be in the private network by now. */
-void port_relay_run(struct port_relay *relay);
+/* The process must be in the private network by now. Returns whether an outbound connection was
+ * refused because the child has reached its share of the node's flows. */
+bool port_relay_run(struct port_relay *relay);
 
 /* Whether the child may have sent data that has not left the private network. */
 bool port_relay_is_busy(const struct port_relay *relay);

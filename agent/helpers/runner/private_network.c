@@ -29,8 +29,9 @@
 #define FINISH_MS 2000
 #define OUTBOUND_FILE_BYTES 65536
 #define SERVERS_REFRESH_S 1
+#define REPORT_PAUSE_MS 5000
 
-enum { RELAY_SOURCE, GATEWAY_SOURCE, REFRESH_SOURCE };
+enum { RELAY_SOURCE, GATEWAY_SOURCE, CONTROL_SOURCE, REFRESH_SOURCE };
 
 struct private_network {
     const struct exec_context *context;
@@ -42,6 +43,8 @@ struct private_network {
     int tun;              /* -1 with `network: none` */
     int gateway, control; /* its pidfd and its socket; -1 while it does not run */
     int refusals;         /* see GATEWAY_REFUSALS_FD; -1 before the first gateway */
+    enum { CONTROL_OPEN, CONTROL_SAID_IDLE, CONTROL_ENDED } control_state;
+    uint64_t next_report_ms;
 };
 
 /* ---------------------------------------------------------------- ports */
@@ -334,6 +337,7 @@ static void start_gateway(struct private_network *network)
     close(control[0]);
     if (pid > 0) {
         network->control = control[1];
+        network->control_state = CONTROL_OPEN;
         return;
     }
     close(control[1]);
@@ -341,14 +345,25 @@ static void start_gateway(struct private_network *network)
     discard_packets(network);
 }
 
+/* Returns whether there was a GATEWAY_LIMITED. */
+static bool read_notices(struct private_network *network)
+{
+    char notices[64];
+    if (network->control < 0 || network->control_state != CONTROL_OPEN) return false;
+    ssize_t size = recv(network->control, notices, sizeof notices, MSG_DONTWAIT);
+    if (size == 0 || (size < 0 && errno != EAGAIN)) network->control_state = CONTROL_ENDED;
+    if (size <= 0) return false;
+    if (notices[size - 1] == GATEWAY_IDLE) network->control_state = CONTROL_SAID_IDLE;
+    return memchr(notices, GATEWAY_LIMITED, (size_t)size) != NULL;
+}
+
 static void forget_gateway(struct private_network *network)
 {
-    char byte;
-    bool was_idle = recv(network->control, &byte, sizeof byte, MSG_DONTWAIT) == sizeof byte;
+    read_notices(network);
     close(network->gateway);
     close(network->control);
     network->gateway = network->control = -1;
-    if (!was_idle) discard_packets(network);
+    if (network->control_state != CONTROL_SAID_IDLE) discard_packets(network);
 }
 
 /* ---------------------------------------------------------------- events */
@@ -359,19 +374,27 @@ void private_network_sources(const struct private_network *network,
     sources[RELAY_SOURCE] = (struct pollfd){port_relay_descriptor(network->relay), POLLIN, 0};
     sources[GATEWAY_SOURCE] =
         (struct pollfd){network->gateway >= 0 ? network->gateway : network->tun, POLLIN, 0};
+    sources[CONTROL_SOURCE] =
+        (struct pollfd){network->control_state == CONTROL_OPEN ? network->control : -1, POLLIN, 0};
     sources[REFRESH_SOURCE] = (struct pollfd){network->refresh, POLLIN, 0};
 }
 
-void private_network_run(struct private_network *network,
-                         const struct pollfd sources[static PRIVATE_NETWORK_SOURCES])
+const char *private_network_run(struct private_network *network,
+                                const struct pollfd sources[static PRIVATE_NETWORK_SOURCES])
 {
-    if (sources[RELAY_SOURCE].revents != 0) port_relay_run(network->relay);
+    bool is_limited = false;
+    if (sources[RELAY_SOURCE].revents != 0) is_limited |= port_relay_run(network->relay);
+    if (sources[CONTROL_SOURCE].revents != 0) is_limited |= read_notices(network);
     uint64_t ticks;
     if (sources[REFRESH_SOURCE].revents != 0 && read(network->refresh, &ticks, sizeof ticks) > 0)
         open_allowed_ports(network); /* after a failure, the next tick tries again */
-    if (sources[GATEWAY_SOURCE].revents == 0) return;
-    if (network->gateway >= 0) forget_gateway(network);
-    else start_gateway(network);
+    if (sources[GATEWAY_SOURCE].revents != 0) {
+        if (network->gateway >= 0) forget_gateway(network);
+        else start_gateway(network);
+    }
+    if (!is_limited || clock_boot_ms() < network->next_report_ms) return NULL;
+    network->next_report_ms = clock_boot_ms() + REPORT_PAUSE_MS;
+    return "reached its share of the node's outbound connections, so further ones fail";
 }
 
 void private_network_close_ports(struct private_network *network)

@@ -7,7 +7,7 @@
 #include "agent/helpers/runner/exec_context.h"
 #include <poll.h>
 
-#define PRIVATE_NETWORK_SOURCES 3
+#define PRIVATE_NETWORK_SOURCES 4
 
 struct private_network;
 /* Listens on the child's ports, and moves the calling process into a new network. Call it before
@@ -16,11 +16,11 @@ struct private_network *private_network_open(const struct exec_context *context,
                                              struct start_failure *failure);
 
 /* Fills in what to wait for. After poll(2), pass the same array to private_network_run, which does
- * not block. */
+ * not block. It returns NULL, or a static text about a limit that the child has reached. */
 void private_network_sources(const struct private_network *network,
                              struct pollfd sources[static PRIVATE_NETWORK_SOURCES]);
-void private_network_run(struct private_network *network,
-                         const struct pollfd sources[static PRIVATE_NETWORK_SOURCES]);
+const char *private_network_run(struct private_network *network,
+                                const struct pollfd sources[static PRIVATE_NETWORK_SOURCES]);
 
 /* Refuses further connections to the child's ports. */
 void private_network_close_ports(struct private_network *network);

@@ -261,6 +261,14 @@ enum source {
     SOURCES = NETWORK_SOURCES + PRIVATE_NETWORK_SOURCES
 };
 
+static void serve_network(struct runner *runner,
+                          const struct pollfd sources[static PRIVATE_NETWORK_SOURCES])
+{
+    Brood__RunnerReport envelope = BROOD__RUNNER_REPORT__INIT;
+    envelope.exceeded_limit = (char *)private_network_run(runner->network, sources);
+    if (envelope.exceeded_limit != NULL) runner_send(runner, &envelope);
+}
+
 /* Serves the private network and the limits, until another source is ready or `until_ms` has come.
  */
 static void await_sources(struct runner *runner, struct pollfd sources[static SOURCES],
@@ -274,7 +282,7 @@ static void await_sources(struct runner *runner, struct pollfd sources[static SO
         if (runner->network != NULL) private_network_sources(runner->network, of_network);
         poll(sources, runner->network != NULL ? SOURCES : NETWORK_SOURCES,
              (int)MIN(wait_ms, INT_MAX));
-        if (runner->network != NULL) private_network_run(runner->network, of_network);
+        if (runner->network != NULL) serve_network(runner, of_network);
         if (clock_boot_ms() >= due_ms) enforce_limits(runner);
         for (unsigned i = 0; i < NETWORK_SOURCES; i++)
             if (sources[i].revents != 0) return;

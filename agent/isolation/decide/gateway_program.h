@@ -12,9 +12,13 @@
 #define GATEWAY_PROGRAM "brood-gateway"
 #define GATEWAY_API_ARGUMENT "api"
 #define GATEWAY_TUN_FD 3 /* the child's TUN device, without packet information */
-/* A stream socket. At the end of its input, the gateway delivers what is left and exits. A gateway
- * that exits because it is idle first sends one byte. */
+/* A stream socket. At the end of its input, the gateway delivers what is left and exits. It sends
+ * single bytes, which are a gateway_notice. */
 #define GATEWAY_CONTROL_FD 4
+enum gateway_notice {
+    GATEWAY_IDLE,    /* it exits for that reason */
+    GATEWAY_LIMITED, /* the child has reached its share of the node's flows */
+};
 /* A file in which the successive gateways of a child note the refusals that they have logged. */
 #define GATEWAY_REFUSALS_FD 5
 

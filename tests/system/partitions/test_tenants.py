@@ -1,6 +1,7 @@
 """Isolated keys on machines from `brood join`, with the shortest manifest
 (docs/guides/isolation.md). The test's own address stands for a host outside the cluster."""
 
+import concurrent.futures
 import contextlib
 import hashlib
 import http.server
@@ -8,7 +9,9 @@ import json
 import os
 import pathlib
 import re
+import shlex
 import socket
+import subprocess
 import threading
 
 import pytest
@@ -279,6 +282,107 @@ def test_connections_that_a_peer_never_closes_do_not_use_up_the_gateway(cluster)
             f"held = [socket.create_connection(('{INTERNET}', 5009)) for n in range(20)]"
         )
         wait_until("it connects", lambda: attempt(cluster, "files/alice", script).returncode == 0)
+
+
+# Uses the node's ports towards one destination, up to a number, and prints how many it got.
+TAKE_PORTS = """
+import socket, sys
+kind, address, held = sys.argv[1], (sys.argv[2], 5005), []
+count = 0
+while count < int(sys.argv[3]):
+    one = socket.socket(type=socket.SOCK_DGRAM if kind == "udp" else socket.SOCK_STREAM)
+    one.settimeout(3 if kind == "udp" and count >= 100 else 60)
+    try:
+        one.connect(address)
+        one.send(b"x")
+        if one.recv(1) != b"x":
+            break
+    except OSError:
+        break
+    held.append(one) if kind != "closed" else one.close()
+    count += 1
+print(count)
+"""
+
+
+@contextlib.contextmanager
+def echo_server(host, network=None):
+    """For TCP and UDP. It never closes first, so the client's port stays in TIME_WAIT."""
+    program = f"""
+import select, socket
+tcp, udp = socket.create_server(("{host}", 5005)), socket.socket(type=socket.SOCK_DGRAM)
+udp.bind(("{host}", 5005))
+print(flush=True)
+peers = []
+while True:
+    for one in select.select([tcp, udp, *peers], [], [])[0]:
+        if one is tcp:
+            peers.append(tcp.accept()[0])
+        elif one is udp:
+            udp.sendto(*udp.recvfrom(1))
+        elif one.recv(1):
+            one.send(b"x")
+        else:
+            peers.remove(one)
+"""
+    command = [*(network or []), "/usr/bin/python3", "-Sc", program]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as server:
+        try:
+            server.stdout.readline()
+            yield
+        finally:
+            server.kill()
+
+
+def test_keys_that_take_outbound_ports_are_named_and_leave_some_to_others(cluster):
+    on_node = ["nsenter", "--net=/run/netns/n1"]
+    go_public(cluster, isolation={"allow": ["127.0.0.1:5005"]})
+    call(*on_node, "sysctl", "net.ipv4.ip_local_port_range=40000 40399", "net.ipv4.tcp_tw_reuse=0")
+
+    taker = ["/usr/bin/python3", "-Sc", TAKE_PORTS]
+
+    def take(key, kind, host, most=1000):
+        return int(shell(cluster, f"files/{key}", shlex.join([*taker, kind, host, str(most)])))
+
+    attacks = {
+        "tcp": ("closed", INTERNET),
+        "udp": ("udp", INTERNET),
+        "relay": ("open", "127.0.0.1"),
+    }
+    with echo_server(INTERNET), echo_server("127.0.0.1", on_node):
+        for key, (kind, host) in attacks.items():
+            assert serves(cluster, key)
+            assert 100 <= take(key, kind, host) < 350, key
+            wait_until(
+                "it is named", lambda key=key: f"files/{key}" in str(exceeded_limits(cluster))
+            )
+        assert take("mallory", "open", INTERNET) >= 10
+        for kind, host in attacks.values():
+            assert take("alice", kind, host, 3) == 3, kind
+            assert int(call(*on_node, *taker, kind, host, "20")) == 20, kind
+    assert "alice" not in str(exceeded_limits(cluster))
+
+
+def test_the_terminals_and_inotify_instances_of_a_key_are_its_own(cluster):
+    go_public(cluster)
+    most = int(pathlib.Path("/proc/sys/fs/inotify/max_user_instances").read_text())
+    prepare = (
+        "import itertools, resource",
+        "resource.setrlimit(7, (resource.getrlimit(7)[1],) * 2)",
+        "take = lambda make: len(list(itertools.takewhile(lambda fd: fd >= 0, iter(make, None))))",
+        "print(take(lambda: libc.posix_openpt(os.O_RDWR)), take(libc.inotify_init), flush=True)",
+    )
+    holder = f"{tenants.python(*prepare, 'libc.pause()')} >$HOME/taken 2>&1"
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(attempt, cluster, "files/mallory", holder)
+        try:
+            taken = wait_until(
+                "she has all", lambda: attempt(cluster, "files/mallory", "cat $HOME/taken").stdout
+            )
+            assert taken.split() == ["64", str(most)]
+            assert shell(cluster, "files/alice", tenants.python(*prepare)).split() == taken.split()
+        finally:
+            run(cluster, "stop", "files")
 
 
 def test_a_key_works_in_its_data_directory_but_a_privileged_hook_does_not(cluster):

@@ -1,6 +1,7 @@
 /* The pure parts of isolation: which packets pass, resolv.conf, which paths a child sees,
- * the meter of output, and the disk limit. */
+ * the meter of output, the disk limit, and the share of the node's flows. */
 #include "agent/isolation/decide/disk_rules.h"
+#include "agent/isolation/decide/flow_share.h"
 #include "agent/isolation/decide/gateway_program.h"
 #include "agent/isolation/decide/outbound_rules.h"
 #include "agent/isolation/decide/packets.h"
@@ -319,6 +320,61 @@ START_TEST(a_disk_is_nearly_full_when_it_lacks_space_or_inodes)
 }
 END_TEST
 
+static struct flow_share share_of_1000_ports(void)
+{
+    return (struct flow_share){
+        .node = {.first_port = 1001, .last_port = 2000, .confines_ports = true},
+        .sockets_max = FLOW_SOCKETS_MAX};
+}
+
+START_TEST(a_child_with_more_flows_may_use_fewer_ports_until_those_are_old)
+{
+    struct flow_share share = share_of_1000_ports();
+    uint16_t at_first = flow_share_last_port(&share);
+    ck_assert(at_first > 1750 && at_first <= 1875);
+    for (unsigned i = 0; i < 5000; i++) {
+        uint16_t before = flow_share_last_port(&share);
+        ck_assert(flow_share_admit_connection(&share));
+        ck_assert_uint_le(flow_share_last_port(&share), before);
+    }
+    flow_share_advance(&share, 2 * FLOW_PERIOD_MS - 1);
+    ck_assert(flow_share_last_port(&share) == 1500 && flow_share_is_large(&share));
+    flow_share_advance(&share, 2 * FLOW_PERIOD_MS);
+    ck_assert(flow_share_last_port(&share) == at_first && !flow_share_is_large(&share));
+    share.sockets = FLOW_SOCKETS_MAX;
+    ck_assert(flow_share_last_port(&share) == 1500 && !flow_share_admit_connection(&share));
+}
+END_TEST
+
+START_TEST(on_an_old_kernel_a_child_gets_flows_for_half_of_the_ports)
+{
+    struct flow_share share = share_of_1000_ports();
+    share.node.confines_ports = false;
+    for (unsigned i = 0; i < 600; i++)
+        ck_assert_int_eq(flow_share_admit_connection(&share), i < 500);
+}
+END_TEST
+
+START_TEST(datagrams_from_one_socket_cannot_fill_the_connection_tracking_table)
+{
+    struct flow_share share = share_of_1000_ports(), other = share_of_1000_ports();
+    struct packet_header header = {.kind = PACKET_DATAGRAM, .source_port = 7, .port = 1};
+    share.node.tracked_max = 4000;
+    for (; header.port < 5000 && flow_share_admit_datagram(&share, &header); header.port++)
+        share.node.tracked += 1;
+    ck_assert_uint_eq(share.node.tracked, 2000);
+    other.node = share.node;
+    ck_assert(flow_share_admit_connection(&other));
+    ck_assert(!flow_share_admit_connection(&share));
+    /* Its known flows go on. */
+    flow_share_advance(&share, FLOW_PERIOD_MS);
+    header.port = 1;
+    ck_assert(flow_share_admit_datagram(&share, &header));
+    flow_share_advance(&share, 3 * FLOW_PERIOD_MS);
+    ck_assert(flow_share_admit_connection(&share));
+}
+END_TEST
+
 Suite *suite_isolation(void)
 {
     Suite *suite = suite_create("isolation");
@@ -338,6 +394,9 @@ Suite *suite_isolation(void)
     tcase_add_test(tests, a_key_gets_no_more_inodes_than_can_be_saved);
     tcase_add_test(tests, a_child_is_restrained_further_only_while_it_grows_on_a_full_disk);
     tcase_add_test(tests, a_disk_is_nearly_full_when_it_lacks_space_or_inodes);
+    tcase_add_test(tests, a_child_with_more_flows_may_use_fewer_ports_until_those_are_old);
+    tcase_add_test(tests, on_an_old_kernel_a_child_gets_flows_for_half_of_the_ports);
+    tcase_add_test(tests, datagrams_from_one_socket_cannot_fill_the_connection_tracking_table);
     suite_add_tcase(suite, tests);
     return suite;
 }
