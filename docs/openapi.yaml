@@ -7019,6 +7019,7 @@ components:
               requests: {"type": "integer", "format": "int64"}
               errors: {"type": "integer", "format": "int64"}
           description: "Added to the history that `GET /v1/traffic` returns."
+        largest_holder: {"type": "string", "description": "The key or service that must give way because the proxy is nearly full. It gets a `limit_exceeded` problem."}
     Routes:
       type: "object"
       required: ["index", "list", "workers", "tickets", "scope"]

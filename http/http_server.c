@@ -64,6 +64,7 @@ struct http_server *http_server_open(const struct http_options *options, struct 
     server->agent_facts = agent_facts_new();
     server->traffic_history = traffic_history_new();
     server->overloads = overloads_new();
+    server->proxy_overloads = overloads_new();
     server->refusal_counts = refusal_counts_new();
     server->foreign_agents = foreign_agents_new();
     server->plane = plane;
@@ -119,6 +120,7 @@ void http_server_free(struct http_server *server)
     agent_facts_free(server->agent_facts);
     traffic_history_free(server->traffic_history);
     overloads_free(server->overloads);
+    overloads_free(server->proxy_overloads);
     refusal_counts_free(server->refusal_counts);
     foreign_agents_free(server->foreign_agents);
     g_strfreev((char **)server->options.hosts);

@@ -13,7 +13,6 @@
 #define STORE_WAIT_MS 1000
 #define STORE_CHECK_MS 500       /* a restarted agent is given the socket again */
 #define BUSY_SUCCESSOR_CHECKS 50 /* for which a successor may leave connections waiting */
-#define ACCEPTS_MAX 256          /* in one turn of the loop */
 
 struct listening {
     struct listening_options options;
@@ -79,7 +78,7 @@ bool listening_is_shared(const struct listening *listening)
 /* Returns false if it is out of descriptors or memory. */
 static bool accept_pending(const struct listening *listening)
 {
-    for (int i = 0; i < ACCEPTS_MAX; i++) {
+    for (unsigned i = 0; i < listening->options.burst; i++) {
         int fd = accept4(listening->fd, NULL, NULL, SOCK_CLOEXEC | SOCK_NONBLOCK);
         if (fd >= 0) listening->options.accepted(fd, listening->options.data);
         else if (errno != ECONNABORTED && errno != EINTR) return errno == EAGAIN;

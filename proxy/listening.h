@@ -10,6 +10,7 @@ struct listening_options {
     uv_loop_t *loop;
     const char *address; /* host:port; borrowed */
     bool may_inherit;    /* a socket from systemd (sd_listen_fds(3)) replaces the address */
+    unsigned burst;      /* the most connections that it accepts in one turn of the loop */
     void *data;
     void (*accepted)(int fd, void *data); /* takes ownership of the descriptor */
 };

@@ -3,6 +3,7 @@ noinst_LIBRARIES += proxy/libproxy.a
 proxy_libproxy_a_SOURCES = \
 	proxy/visitor_filter.c proxy/visitor_filter.h \
 	proxy/decide/cause.c proxy/decide/cause.h proxy/decide/causes.h \
+	proxy/decide/connection_pool.c proxy/decide/connection_pool.h \
 	proxy/decide/forwarding.c proxy/decide/forwarding.h \
 	proxy/decide/response_hold.c proxy/decide/response_hold.h \
 	proxy/decide/shutdown_plan.c proxy/decide/shutdown_plan.h \

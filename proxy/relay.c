@@ -9,8 +9,10 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/isolation.h"
 #include "proxy/connector.h"
+#include "proxy/decide/connection_pool.h"
 #include "proxy/tunnel.h"
 #include <errno.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -23,8 +25,9 @@
 struct relay {
     uv_loop_t loop;
     uv_poll_t agent;
-    struct connector *connector; /* NULL: the agent has exited */
-    GQueue proxies;              /* struct proxy */
+    struct connector *connector;         /* NULL: the agent has exited */
+    GQueue proxies;                      /* struct proxy */
+    struct connection_pool *descriptors; /* of the splices. A holder is the pass of an offer */
 };
 
 /* One tunnel, while the agent lives. */
@@ -38,6 +41,8 @@ struct proxy {
 /* A channel, and its connection to a program. */
 struct splice {
     struct tcp_socket *channel, *program;
+    struct connection_pool *descriptors;
+    struct pool_place place;
 };
 
 /* ------------------------------------------------------------------ connections */
@@ -46,6 +51,7 @@ static void splice_close(struct splice *splice, int error)
 {
     tunnel_refuse(splice->channel, error);
     tcp_socket_close(splice->program);
+    connection_pool_release(splice->descriptors, &splice->place);
     g_free(splice);
 }
 
@@ -90,10 +96,21 @@ static void on_requested(struct tcp_socket *channel, uint64_t pass, void *data)
         tunnel_refuse(channel, ESTALE);
         return;
     }
+    char holder[sizeof "ffffffffffffffff"];
+    g_snprintf(holder, sizeof holder, "%" PRIx64, pass);
+    if (!connection_pool_admits(relay->descriptors, holder)) {
+        tunnel_refuse(channel, ECONNREFUSED);
+        return;
+    }
     struct splice *splice = g_new(struct splice, 1);
-    *splice = (struct splice){channel, connector_connect(relay->connector, pass, CONNECT_MS)};
+    *splice = (struct splice){.channel = channel,
+                              .program = connector_connect(relay->connector, pass, CONNECT_MS),
+                              .descriptors = relay->descriptors,
+                              .place.link.data = splice};
     channel->changed = splice->program->changed = advance;
     channel->data = splice->program->data = splice;
+    struct splice *displaced = connection_pool_claim(relay->descriptors, &splice->place, holder);
+    if (displaced != NULL) splice_close(displaced, ECONNRESET);
 }
 
 static void on_connector_broken(const char *reason, void *data)
@@ -165,11 +182,18 @@ static void on_agent_readable(uv_poll_t *poll, int status, int events)
 
 /* ------------------------------------------------------------------ the process */
 
+/* Raises the limit on open files, and returns it. */
+static unsigned reserve_descriptors(void)
+{
+    struct rlimit limit = {};
+    getrlimit(RLIMIT_NOFILE, &limit);
+    const struct rlimit raised = {limit.rlim_max, limit.rlim_max};
+    if (setrlimit(RLIMIT_NOFILE, &raised) == 0) limit = raised;
+    return (unsigned)MIN(limit.rlim_cur, INT_MAX);
+}
+
 static void drop_privileges(void)
 {
-    struct rlimit descriptors;
-    if (getrlimit(RLIMIT_NOFILE, &descriptors) == 0)
-        setrlimit(RLIMIT_NOFILE, &(struct rlimit){descriptors.rlim_max, descriptors.rlim_max});
     if (geteuid() == 0 && !helper_user_become(RELAY_UID))
         g_warning("cannot change the relay's user: %s", g_strerror(errno));
     prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
@@ -185,6 +209,7 @@ bool relay_run(GError **error)
             connector_open(&relay.loop, RELAY_CONNECT_FD, on_connector_broken, &relay);
     if (relay.connector == NULL)
         return error_set(error, ERROR_INVALID, "the relay must be started by an agent");
+    relay.descriptors = connection_pool_new(reserve_descriptors());
     drop_privileges();
     prctl(PR_SET_NAME, "brood-relay");
     /* A service manager may signal all processes at once, but the children's stops need it. */
@@ -193,6 +218,7 @@ bool relay_run(GError **error)
     relay.agent.data = &relay;
     uv_poll_start(&relay.agent, UV_READABLE, on_agent_readable);
     uv_run(&relay.loop, UV_RUN_DEFAULT);
+    connection_pool_free(relay.descriptors);
     uv_loop_close(&relay.loop);
     return true;
 }

@@ -602,6 +602,7 @@ static void on_asking(Brood__RouteQuery *query, bool is_periodic, void *data)
     ask_about(query, &routes->unplaced, LIMIT_ROUTE_WORKERS / 2);
     if (is_periodic) ask_about(query, &routes->placed, LIMIT_ROUTE_WORKERS);
     report_traffic(routes, query);
+    query->largest_holder = routes->options.largest_holder(routes->options.data);
     while (!g_queue_is_empty(&routes->awaiting_query))
         route_enqueue_wait(g_queue_peek_head(&routes->awaiting_query), &routes->awaiting_list);
 }

@@ -19,6 +19,7 @@ struct routes_options {
     struct endpoints *endpoints;
     void *data;
     void (*loaded)(const char *domain, void *data); /* once, after the API has responded */
+    char *(*largest_holder)(void *data); /* for each query; returns NULL, or a name for g_free */
 };
 
 struct routes;

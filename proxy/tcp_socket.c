@@ -1,11 +1,14 @@
 #include "proxy/tcp_socket.h"
 #include "lib/base/handles.h"
 #include "lib/base/proxy.h"
+#include <netinet/tcp.h>
 #include <unistd.h>
 
 #define READ_BYTES 60000     /* with a head or a chunk's framing, this still fits into 64 KiB */
 #define KEPT_BYTES_MAX 4096  /* of an empty buffer */
 #define KEEPALIVE_SECONDS 60 /* a vanished peer must not keep a worker awake for ever */
+/* The kernel would keep megabytes for a peer that does not read, from a pool of the machine. */
+#define UNSENT_BYTES_MAX (256 * 1024)
 
 struct pending_write {
     uv_write_t request;
@@ -113,6 +116,7 @@ void tcp_socket_attach(struct tcp_socket *tcp, int fd)
     }
     tcp->is_connected = true;
     uv_tcp_nodelay(&tcp->handle, true);
+    setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &(int){UNSENT_BYTES_MAX}, sizeof(int));
     uv_read_start((uv_stream_t *)&tcp->handle, on_allocate, on_read);
 }
 

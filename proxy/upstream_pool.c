@@ -11,6 +11,12 @@ static struct tcp_socket *newest(const struct upstream_pool *pool)
     return (struct tcp_socket *)(link - offsetof(struct tcp_socket, link));
 }
 
+static void remove_young(struct upstream_pool *pool, struct tcp_socket *upstream)
+{
+    g_queue_unlink(&pool->young, &upstream->link);
+    pool->budget->young_count -= 1;
+}
+
 static bool is_clean(const struct tcp_socket *upstream)
 {
     return !upstream->has_ended && !upstream->has_failed && upstream->input->len == 0 &&
@@ -22,7 +28,7 @@ struct tcp_socket *upstream_pool_take_young(struct upstream_pool *pool)
     if (pool->young.length == 0) return NULL;
     struct tcp_socket *upstream = newest(pool);
     if (tcp_socket_is_overdue(upstream)) return NULL;
-    g_queue_unlink(&pool->young, &upstream->link);
+    remove_young(pool, upstream);
     return upstream;
 }
 
@@ -41,8 +47,7 @@ bool upstream_pool_is_empty(const struct upstream_pool *pool)
 static bool may_become_old(const struct upstream_pool *pool, const struct tcp_socket *upstream)
 {
     return is_clean(upstream) && upstream_pool_is_empty(pool) && !pool->keeps_only_young &&
-           upstream->serial > pool->yielding_serial &&
-           pool->budget->old_count < pool->budget->old_max;
+           upstream->serial > pool->yielding_serial && pool->budget->old_count < pool->budget->max;
 }
 
 /* The event is its timeout, its end, or unrequested bytes. */
@@ -54,7 +59,7 @@ static void on_changed(void *data)
         tcp_socket_close(upstream_pool_take_old(pool));
         return;
     }
-    g_queue_unlink(&pool->young, &upstream->link);
+    remove_young(pool, upstream);
     if (!may_become_old(pool, upstream)) {
         tcp_socket_close(upstream);
         return;
@@ -67,11 +72,13 @@ static void on_changed(void *data)
 void upstream_pool_put(struct upstream_pool *pool, struct tcp_socket *upstream,
                        struct upstream_budget *budget)
 {
-    if (!is_clean(upstream) || pool->young.length >= YOUNG_CONNECTIONS_MAX) {
+    if (!is_clean(upstream) || pool->young.length >= YOUNG_CONNECTIONS_MAX ||
+        budget->young_count >= budget->max) {
         tcp_socket_close(upstream);
         return;
     }
     pool->budget = budget;
+    budget->young_count += 1;
     upstream->changed = on_changed;
     upstream->data = upstream;
     upstream->link.data = pool;
@@ -91,7 +98,7 @@ void upstream_pool_clear(struct upstream_pool *pool)
     if (pool->old != NULL) tcp_socket_close(upstream_pool_take_old(pool));
     while (pool->young.length > 0) {
         struct tcp_socket *upstream = newest(pool);
-        g_queue_unlink(&pool->young, &upstream->link);
+        remove_young(pool, upstream);
         tcp_socket_close(upstream);
     }
 }

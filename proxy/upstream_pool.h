@@ -8,7 +8,8 @@
 
 /* Shared by all pools. */
 struct upstream_budget {
-    uint64_t old_count, old_max;
+    uint64_t young_count, old_count;
+    uint64_t max; /* of each */
 };
 
 /* Zeroed at first. */

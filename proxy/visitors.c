@@ -17,6 +17,8 @@
 #define CONNECT_MS 3500 /* longer than the agent tries, so that the reason is known */
 #define ACCEPT_MS 25    /* after which a silent process is assumed to have accepted a connection */
 #define LINGER_MS 2000
+#define BACKLOGS_MAX 4096    /* each takes between 100 KiB and 1 MiB */
+#define BACKLOG_BYTES 16384u /* a connection may buffer this much without counting as one */
 #define LOGGED_PATH_BYTES 1024
 #define WAITING_PAGE_MS 2000
 /* For a host that is not in the list. It covers an election, but is short, so that scanners do not
@@ -68,9 +70,14 @@ struct visitor {
     struct http_reader request, response;
     struct exchange exchange;
     struct route_request routing;
+    struct pool_place place; /* in `requests`; while it is not claimed, see `unclaimed` */
+    struct pool_place backlog;
+    GList unclaimed;
 };
 
 static void advance(void *data);
+static void fail(struct visitor *visitor, enum cause cause);
+static void close_visitor(struct visitor *visitor, enum cause cause);
 
 static GQueue *queue_of(const struct visitor *visitor)
 {
@@ -132,6 +139,79 @@ static void log_access(const struct visitor *visitor)
     if (exchange->cause != CAUSE_NONE)
         at = stpcpy(stpcpy(at, " cause="), cause_rows[exchange->cause].name);
     log_write(LOG_LEVEL_INFO, line, (size_t)(at - line));
+}
+
+/* ---------------------------------------------------------------- places in the pools */
+
+static void release_place(struct visitor *visitor)
+{
+    connection_pool_release(visitor->all->backlogs, &visitor->backlog);
+    if (pool_place_holder(&visitor->place) == NULL) return;
+    connection_pool_release(visitor->all->requests, &visitor->place);
+    g_queue_push_tail_link(&visitor->all->unclaimed, &visitor->unclaimed);
+}
+
+static void drop(struct visitor *visitor)
+{
+    visitor->all->traffic.dropped_connections++;
+    close_visitor(visitor, CAUSE_TOO_MANY_CONNECTIONS);
+}
+
+/* A request that has not been sent gets an error page. Its connection is not kept, because the next
+ * request on it could displace a further visitor from within this call. */
+static void displace(struct visitor *visitor)
+{
+    if (visitor->phase >= PHASE_RELAYING) {
+        drop(visitor);
+        return;
+    }
+    release_place(visitor);
+    visitor->request.keeps_alive = false;
+    fail(visitor, CAUSE_TOO_MANY_CONNECTIONS);
+    advance(visitor);
+}
+
+/* Counts the connection for the request's target, until the client has the whole response. Requests
+ * whose target is not known yet are one holder. Returns false if it must be refused. */
+static bool claim_place(struct visitor *visitor)
+{
+    struct visitors *all = visitor->all;
+    const char *name = visitor->exchange.target.name;
+    if (g_strcmp0(pool_place_holder(&visitor->place), name) == 0) return true;
+    release_place(visitor);
+    if (!connection_pool_admits(all->requests, name)) return false;
+    if (!connection_pool_admits(all->backlogs, name)) return false;
+    g_queue_unlink(&all->unclaimed, &visitor->unclaimed);
+    struct visitor *displaced = connection_pool_claim(all->requests, &visitor->place, name);
+    if (displaced == visitor) release_place(visitor);
+    else if (displaced != NULL) displace(displaced);
+    return displaced != visitor;
+}
+
+/* Whether its buffers are filled, because a peer is slow or a save is awaited. */
+static bool has_backlog(const struct visitor *visitor)
+{
+    const struct tcp_socket *client = visitor->client, *upstream = visitor->exchange.upstream;
+    const struct response_hold *hold = visitor->exchange.hold;
+    if (client->pending_writes > 0 || (upstream != NULL && upstream->pending_writes > 0))
+        return true;
+    size_t bytes = client->input->len + visitor->request.head->len;
+    if (upstream != NULL && visitor->phase >= PHASE_RELAYING) bytes += visitor->response.head->len;
+    if (hold != NULL) bytes += hold->collected->len + hold->piece->len;
+    return bytes > BACKLOG_BYTES;
+}
+
+/* May free the visitor. */
+static void count_backlog(struct visitor *visitor)
+{
+    struct connection_pool *backlogs = visitor->all->backlogs;
+    if (!has_backlog(visitor)) {
+        connection_pool_release(backlogs, &visitor->backlog);
+    } else if (pool_place_holder(&visitor->backlog) == NULL) {
+        const char *name = pool_place_holder(&visitor->place) ?: "";
+        struct visitor *displaced = connection_pool_claim(backlogs, &visitor->backlog, name);
+        if (displaced != NULL) drop(displaced);
+    }
 }
 
 /* ---------------------------------------------------------------- the end of a request */
@@ -206,8 +286,16 @@ static void fail(struct visitor *visitor, enum cause cause)
     finish_response(visitor);
 }
 
+/* A reader keeps its buffer for the next message. */
+static void forget_large_head(struct http_reader *reader)
+{
+    if (reader->head != NULL && reader->head->len > BACKLOG_BYTES / 2) http_reader_clear(reader);
+}
+
 static void await_request(struct visitor *visitor)
 {
+    forget_large_head(&visitor->request);
+    forget_large_head(&visitor->response);
     http_reader_begin(&visitor->request, ROLE_REQUEST);
     tcp_socket_set_timeout(visitor->client, visitor->all->is_stopping ? STOPPING_IDLE_MS : IDLE_MS);
     enter(visitor, PHASE_IDLE);
@@ -219,6 +307,7 @@ static void step_flushing(struct visitor *visitor)
     /* A client may read nothing until it has sent its whole body. */
     if (!visitor->exchange.keeps_client) tcp_socket_consume(client, client->input->len);
     if (client->pending_writes > 0) return;
+    release_place(visitor);
     if (visitor->exchange.keeps_client) {
         await_request(visitor);
         return;
@@ -434,6 +523,10 @@ static void step_routing(struct visitor *visitor)
     struct exchange *exchange = &visitor->exchange;
     return_route(visitor);
     enum cause cause = resolve_target(visitor);
+    if (!claim_place(visitor)) {
+        fail(visitor, CAUSE_TOO_MANY_CONNECTIONS);
+        return;
+    }
     if (cause == CAUSE_NONE && routes_acquire(routes, &exchange->target, &visitor->routing)) {
         obtain_upstream(visitor);
         return;
@@ -754,6 +847,8 @@ static void close_visitor(struct visitor *visitor, enum cause cause)
     if (visitor->exchange.is_open) end_exchange(visitor);
     enter(visitor, PHASE_CLOSED);
     g_queue_unlink(queue_of(visitor), &visitor->client->link);
+    release_place(visitor);
+    g_queue_unlink(&all->unclaimed, &visitor->unclaimed);
     tcp_socket_close(visitor->client);
     http_reader_clear(&visitor->request);
     http_reader_clear(&visitor->response);
@@ -790,6 +885,14 @@ static void advance(void *data)
         if (visitor->phase == before) break;
     }
     if (must_close(visitor)) close_visitor(visitor, CAUSE_CLIENT_LEFT);
+    else count_backlog(visitor);
+}
+
+void visitors_open(struct visitors *visitors)
+{
+    visitors->requests = connection_pool_new((unsigned)visitors->connections_max);
+    visitors->backlogs =
+        connection_pool_new((unsigned)CLAMP(visitors->connections_max / 2, 1, BACKLOGS_MAX));
 }
 
 void visitors_add(struct visitors *visitors, int fd, bool is_for_metrics)
@@ -812,12 +915,22 @@ void visitors_add(struct visitors *visitors, int fd, bool is_for_metrics)
     client->changed = advance;
     client->data = client->link.data = visitor;
     g_queue_push_tail_link(&visitors->idle, &client->link);
+    visitor->place.link.data = visitor->backlog.link.data = visitor->unclaimed.data = visitor;
+    g_queue_push_tail_link(&visitors->unclaimed, &visitor->unclaimed);
     await_request(visitor);
     visitors->traffic.connections++;
-    if (visitors->traffic.connections <= visitors->connections_max) return;
-    /* Silent connections must not lock others out. If all others are busy, this is the new one. */
-    visitors->traffic.dropped_connections++;
-    close_visitor(g_queue_peek_head(&visitors->idle), CAUSE_NONE);
+    /* Silent connections must not lock others out. Requests leave an eighth of the places free. */
+    if (visitors->traffic.connections > visitors->connections_max)
+        drop(g_queue_peek_head(&visitors->unclaimed));
+}
+
+char *visitors_take_largest_holder(struct visitors *visitors)
+{
+    g_autofree char *of_requests = connection_pool_take_report(visitors->requests);
+    g_autofree char *of_backlogs = connection_pool_take_report(visitors->backlogs);
+    if (of_requests != NULL && of_requests[0] != '\0') return g_steal_pointer(&of_requests);
+    if (of_backlogs != NULL && of_backlogs[0] != '\0') return g_steal_pointer(&of_backlogs);
+    return NULL;
 }
 
 void visitors_begin_stop(struct visitors *visitors)
@@ -857,4 +970,6 @@ void visitors_close(struct visitors *visitors)
         close_visitor(g_queue_peek_head(&visitors->idle), CAUSE_NONE);
     while (visitors->busy.length > 0)
         close_visitor(g_queue_peek_head(&visitors->busy), CAUSE_PROXY_STOPPED);
+    g_clear_pointer(&visitors->requests, connection_pool_free);
+    g_clear_pointer(&visitors->backlogs, connection_pool_free);
 }

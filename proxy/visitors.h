@@ -3,6 +3,7 @@
 #ifndef BROOD_PROXY_VISITORS_H
 #define BROOD_PROXY_VISITORS_H
 
+#include "proxy/decide/connection_pool.h"
 #include "proxy/decide/shutdown_plan.h"
 #include "proxy/decide/traffic.h"
 #include "proxy/route_table.h"
@@ -23,12 +24,19 @@ struct visitors {
 
     struct traffic traffic;
     GQueue idle, busy; /* without and with a complete request head; the oldest is first */
+    struct connection_pool *requests; /* the connections that have a request for a target */
+    GQueue unclaimed;                 /* all others; the oldest is first */
+    struct connection_pool *backlogs; /* the connections whose buffers are filled */
     bool is_stopping;
 };
 
+/* Call it first. */
+void visitors_open(struct visitors *visitors);
 /* Takes ownership of an accepted socket. If it `is_for_metrics`, it is served GET /metrics and
  * nothing else. */
 void visitors_add(struct visitors *visitors, int fd, bool is_for_metrics);
+/* As connection_pool_take_report, for both pools (docs/design/proxy.md#sharing-a-proxy). */
+char *visitors_take_largest_holder(struct visitors *visitors);
 /* From now on, closes each connection after its current request, or soon if it has none. */
 void visitors_begin_stop(struct visitors *visitors);
 /* The longest timeout of the requests in progress, and at least the proxy's own. */

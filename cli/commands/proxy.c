@@ -22,6 +22,7 @@
 #define CONNECTIONS_MAX 32768
 /* One for the client, one for the process, and one to spare for pooled connections and agents. */
 #define DESCRIPTORS_PER_CONNECTION 3
+#define ACCEPTS_MAX 256
 #define KEPT_FREE_BYTES (4 * 1024 * 1024)
 #define STOP_CHECK_MS 10
 #define SERVICE_NAME "proxy"
@@ -125,6 +126,12 @@ static void on_loaded(const char *domain, void *data)
     proxy->domain = g_strdup(domain);
 }
 
+static char *take_largest_holder(void *data)
+{
+    struct proxy *proxy = data;
+    return visitors_take_largest_holder(&proxy->visitors);
+}
+
 /* In an open cluster, anybody can run a proxy of their own. */
 static bool open_filter(struct proxy *proxy, struct api *api, GError **error)
 {
@@ -138,10 +145,12 @@ static bool open_filter(struct proxy *proxy, struct api *api, GError **error)
 static bool open_listeners(struct proxy *proxy, GError **error)
 {
     struct visitors *visitors = &proxy->visitors;
-    const struct listening_options http = {visitors->loop, listen_address(), true, visitors,
-                                           on_visitor};
-    const struct listening_options metrics = {visitors->loop, options.metrics_listen, false,
-                                              visitors, on_metrics_client};
+    /* A new connection must be read before later ones can displace it as silent. */
+    unsigned burst = (unsigned)CLAMP(visitors->connections_max / 32, 1, ACCEPTS_MAX);
+    const struct listening_options http = {visitors->loop, listen_address(), true,
+                                           burst,          visitors,         on_visitor};
+    const struct listening_options metrics = {visitors->loop, options.metrics_listen, false, burst,
+                                              visitors,       on_metrics_client};
     if (metrics.address != NULL) {
         proxy->metrics = listening_open(&metrics, error);
         if (proxy->metrics == NULL) return false;
@@ -207,7 +216,8 @@ static int run_proxy(const struct invocation *call)
                                            .client = api_client(call->api),
                                            .endpoints = api_endpoints(call->api),
                                            .data = &proxy,
-                                           .loaded = on_loaded};
+                                           .loaded = on_loaded,
+                                           .largest_holder = take_largest_holder};
     proxy.visitors = (struct visitors){
         .loop = loop,
         .routes = routes_open(&sources),
@@ -220,7 +230,8 @@ static int run_proxy(const struct invocation *call)
         .is_public = options.trusted_proxies == NULL,
         .has_access_log = !options.no_access_log,
     };
-    proxy.visitors.kept.old_max = proxy.visitors.connections_max / 2;
+    proxy.visitors.kept.max = proxy.visitors.connections_max / 2;
+    visitors_open(&proxy.visitors);
     bool is_open = open_filter(&proxy, call->api, &error);
     if (is_open) is_open = open_listeners(&proxy, &error);
     if (is_open) {

@@ -87,13 +87,13 @@ static void append_detail(Brood__ClusterProblem *problem, const char *more)
     problem->detail = g_strconcat(detail, "; ", more, NULL);
 }
 
-/* If `replica` is not NULL, `subject` is its service. */
-static Brood__ClusterProblem *add(struct problem_list *list, enum problem_code code,
-                                  const char *subject, const char *replica, const char *detail)
+/* `replica` may be NULL; otherwise `subject` is its service. */
+static Brood__ClusterProblem *add_typed(struct problem_list *list, enum problem_code code,
+                                        const char *subject_type, const char *subject,
+                                        const char *replica, const char *detail)
 {
     g_autofree char *name = g_ascii_strdown(rows[code].code, -1);
-    g_autofree char *type =
-        replica != NULL ? g_strdup("service") : g_ascii_strdown(rows[code].subject_type, -1);
+    g_autofree char *type = g_ascii_strdown(subject_type, -1);
     const char *suffix = replica == NULL && is_state(code) ? NULL : name;
     g_autofree char *id = g_build_filename(type, subject, suffix, NULL);
     struct entry *entry = g_hash_table_lookup(list->by_id, id);
@@ -116,6 +116,19 @@ static Brood__ClusterProblem *add(struct problem_list *list, enum problem_code c
     if (replica != NULL) problem_add_child(problem, replica);
     insert(list, code, problem);
     return problem;
+}
+
+static Brood__ClusterProblem *add(struct problem_list *list, enum problem_code code,
+                                  const char *subject, const char *replica, const char *detail)
+{
+    const char *type = replica != NULL ? "service" : rows[code].subject_type;
+    return add_typed(list, code, type, subject, replica, detail);
+}
+
+Brood__ClusterProblem *problem_raise_service(struct problem_list *list, enum problem_code code,
+                                             const char *service, const char *detail)
+{
+    return add_typed(list, code, "service", service, NULL, detail);
 }
 
 Brood__ClusterProblem *problem_raise(struct problem_list *list, enum problem_code code,

@@ -46,6 +46,9 @@ G_GNUC_PRINTF(4, 5)
 Brood__ClusterProblem *problem_raise_child(struct problem_list *list, enum problem_code code,
                                            const struct child_record *child, const char *format,
                                            ...);
+/* The same for a service, with a code whose subject is usually one child. */
+Brood__ClusterProblem *problem_raise_service(struct problem_list *list, enum problem_code code,
+                                             const char *service, const char *detail);
 /* Adds a copy of a problem that another server has raised, even if its code is unknown here. */
 void problem_list_add(struct problem_list *list, const Brood__ClusterProblem *problem);
 

@@ -4,6 +4,7 @@
 #include "http/agents/agent_facts.h"
 #include "http/api/handlers.h"
 #include "http/api/traffic_history.h"
+#include "http/core/overloads.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
@@ -12,6 +13,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/proxy_ticket.h"
 #include "lib/model/auth/secret_sealing.h"
+#include "lib/model/manifest/replica.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/era.h"
 
@@ -104,6 +106,22 @@ static void record_traffic(struct request *request, const struct state *state,
     }
 }
 
+/* The key need not exist, since requests also wait for one that cannot be started. */
+static void record_largest_holder(struct request *request, const struct state *state,
+                                  const char *name)
+{
+    if (name == NULL) return;
+    g_auto(GStrv) parts = g_strsplit(name, "/", 2);
+    const struct workload *workload = parts[0] != NULL ? state_workload(state, parts[0]) : NULL;
+    struct fault fault;
+    if (workload == NULL || !workload->wanted->spec->exposed ||
+        !access_service(request->caller.rules, BROOD__RULE__RIGHT__VISIT, workload, NULL) ||
+        (parts[1] != NULL && !key_check(parts[1], &fault)))
+        return;
+    overloads_add(request->thread->server->proxy_overloads, name, "connections at a proxy",
+                  clock_boot_ms());
+}
+
 void exposed_post(struct request *request)
 {
     if (!request_flag(request, "stale", &request->stale)) return;
@@ -126,6 +144,7 @@ void exposed_post(struct request *request)
     add_tickets(answer, request, state, query);
     record_failures(request, state, query);
     record_traffic(request, state, query);
+    record_largest_holder(request, state, query->largest_holder);
     request_read_unlock(request);
     /* An empty list would tell the proxy that everything was deleted. */
     if (answer->index == 0)

@@ -121,6 +121,29 @@ static void add_servers(struct problem_list *list, struct http_thread *thread,
     }
 }
 
+static void add_proxy_holders(struct problem_list *list, struct http_thread *thread,
+                              const struct state *state, const Brood__Token *viewer)
+{
+    static const char text[] =
+        "has the most connections at a proxy that is nearly full, so its requests give way";
+    g_auto(GStrv) names = overloads_list(thread->server->proxy_overloads, clock_boot_ms());
+    for (char **name = names; *name != NULL; name++) {
+        const struct child_record *child = state_child(state, *name);
+        g_autofree char *service = g_strndup(*name, strcspn(*name, "/"));
+        const struct workload *workload = state_workload(state, service);
+        g_autofree char *named = g_strconcat(*name, ": ", text, NULL);
+        Brood__ClusterProblem *problem = NULL;
+        if (child != NULL)
+            problem = problem_raise_child(list, PROBLEM_LIMIT_EXCEEDED, child, "%s", text);
+        else if (workload != NULL &&
+                 selection_has_service(problem_list_selection(list), workload) &&
+                 access_service(viewer, BROOD__RULE__RIGHT__READ, workload, NULL))
+            problem = problem_raise_service(list, PROBLEM_LIMIT_EXCEEDED, service, named);
+        problem_advise(problem,
+                       "limit its visitors' connections in the front proxy, or run more proxies");
+    }
+}
+
 static void add_leader_view(struct problem_list *list, struct http_thread *thread,
                             const struct state *state, const Brood__Token *viewer)
 {
@@ -135,6 +158,7 @@ static void add_leader_view(struct problem_list *list, struct http_thread *threa
                                         .resolve = resolver_peek_one};
     cluster_problems_find(list, state, &facts);
     add_servers(list, thread, state);
+    add_proxy_holders(list, thread, state, viewer);
     const struct rotation_facts rotation = authority_facts(thread);
     rotation_problems_find(list, state, &rotation);
     key_steps_find_problems(list, state, rotation.steady_ms);

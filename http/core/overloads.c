@@ -82,6 +82,17 @@ char *overloads_describe(struct overloads *overloads, uint64_t now_ms)
     return g_string_free(text, count == 0);
 }
 
+char **overloads_list(struct overloads *overloads, uint64_t now_ms)
+{
+    LOCK_SCOPE(&overloads->mutex);
+    g_autoptr(GStrvBuilder) clients = g_strv_builder_new();
+    for (GList *link = overloads->entries.head; link != NULL; link = link->next) {
+        const struct entry *entry = link->data;
+        if (entry->last_ms + RECENT_MS >= now_ms) g_strv_builder_add(clients, entry->client);
+    }
+    return g_strv_builder_end(clients);
+}
+
 void overloads_append_metric(struct overloads *overloads, GString *out)
 {
     LOCK_SCOPE(&overloads->mutex);

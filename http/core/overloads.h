@@ -18,6 +18,8 @@ void overloads_add(struct overloads *overloads, const char *client, const char *
                    uint64_t now_ms);
 /* Names the clients that were refused in the last minute, for g_free. NULL if there are none. */
 char *overloads_describe(struct overloads *overloads, uint64_t now_ms);
+/* The same clients as a list, for g_strfreev. */
+char **overloads_list(struct overloads *overloads, uint64_t now_ms);
 /* Appends a line of OVERLOADS_METRIC for each client. */
 void overloads_append_metric(struct overloads *overloads, GString *out);
 

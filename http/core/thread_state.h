@@ -92,6 +92,8 @@ struct http_server {
     struct agent_facts *agent_facts;
     struct traffic_history *traffic_history;
     struct overloads *overloads;
+    struct overloads
+        *proxy_overloads; /* its clients are the keys and services that proxies limit */
     struct refusal_counts *refusal_counts;
     struct foreign_agents *foreign_agents;
     struct transfer_pool *transfers;

@@ -20,6 +20,8 @@ CAUSE(REQUEST_TIMEOUT, "request_timeout", 408, "http_request_error",
       "The request did not arrive in time.")
 CAUSE(LIMIT_REACHED, "limit_reached", 429, "destination_unavailable",
       "The service has reached one of its limits.")
+CAUSE(TOO_MANY_CONNECTIONS, "too_many_connections", 429, "connection_limit_reached",
+      "The proxy is nearly full, and this program has the most connections.")
 CAUSE(HEAD_TOO_LARGE, "head_too_large", 431, "http_request_error",
       "The request has too many or too large headers.")
 /* 499 is never sent. It is logged, as by nginx. */

@@ -5,6 +5,8 @@ import concurrent.futures
 import contextlib
 import json
 import os
+import resource
+import select
 import socket
 import threading
 import time
@@ -159,6 +161,21 @@ def test_a_keep_alive_timeout_behind_a_tunnel_neither_fails_nor_doubles_a_reques
     for late in ("close", "read"):
         deploy(cluster, name=late, command=program(host="::1", late=[late]))
         check_lost_races(lambda method, late=late: ask(cluster, f"alice--{late}", method))
+
+
+def test_the_streams_of_one_key_do_not_take_all_descriptors_of_the_relay(cluster):
+    go_public(cluster)
+    deploy(cluster)
+    for key in ("alice", "bob"):
+        assert get(cluster, key, machine="n2").status == 200
+    # The relay starts with the first request from another machine, and inherits this.
+    resource.prlimit(cluster.pid("agent-n2"), resource.RLIMIT_NOFILE, (160, 160))
+    streams = [open_echo(cluster) for _ in range(120)]
+    waiting = [begin(cluster, *UPGRADE) for _ in range(60)]
+    wait_until("it is named", lambda: "notes/alice" in cluster.run("status").stdout)
+    assert get(cluster, "bob").status == 200
+    assert all(map(echoes, streams))
+    assert select.select([each.socket for each in waiting], [], [], 0)[0] == []
 
 
 def test_a_kept_connection_to_an_unreachable_node_does_not_hold_a_request(cluster):

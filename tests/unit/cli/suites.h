@@ -16,6 +16,7 @@ Suite *release_suite(void);
 Suite *activity_suite(void);
 Suite *response_hold_suite(void);
 Suite *offers_suite(void);
+Suite *connection_pool_suite(void);
 Suite *shutdown_plan_suite(void);
 Suite *tickets_suite(void);
 Suite *services_suite(void);

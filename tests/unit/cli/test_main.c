@@ -15,6 +15,7 @@ int main(void)
     srunner_add_suite(runner, activity_suite());
     srunner_add_suite(runner, response_hold_suite());
     srunner_add_suite(runner, offers_suite());
+    srunner_add_suite(runner, connection_pool_suite());
     srunner_add_suite(runner, shutdown_plan_suite());
     srunner_add_suite(runner, tickets_suite());
     srunner_add_suite(runner, services_suite());
