@@ -9,9 +9,10 @@
 struct pool_holder {
     struct pool_holder *parent;
     unsigned held;
-    unsigned rank;      /* its index in the parent's members */
-    GPtrArray *members; /* the largest is first; NULL in a key */
-    GQueue places;      /* of a key; the newest is last */
+    GList link; /* in one of its parent's ranks */
+    GArray
+        *ranks; /* GQueue: the members that hold 1, 2, … places, up to the largest; NULL in a key */
+    GQueue places; /* of a key; the newest is last */
     char name[];
 };
 
@@ -24,58 +25,45 @@ struct connection_pool {
 
 /* ---------------------------------------------------------------- ranks */
 
-static struct pool_holder *member_at(const struct pool_holder *parent, unsigned rank)
+static GArray *ranks_new(void)
 {
-    return parent->members->pdata[rank];
+    return g_array_new(FALSE, TRUE, sizeof(GQueue));
 }
 
-static unsigned count_members_above(const struct pool_holder *parent, unsigned held)
+static GQueue *rank_of(const struct pool_holder *parent, unsigned held)
 {
-    unsigned low = 0, high = parent->members->len;
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-        if (member_at(parent, middle)->held > held) low = middle + 1;
-        else high = middle;
-    }
-    return low;
+    return &g_array_index(parent->ranks, GQueue, held - 1);
 }
 
-static void swap_with_rank(struct pool_holder *holder, unsigned rank)
+/* Changes the count by one, which is why the highest rank stays occupied. */
+static void set_held(struct pool_holder *holder, unsigned held)
 {
-    struct pool_holder *other = member_at(holder->parent, rank);
-    other->rank = holder->rank;
-    holder->rank = rank;
-    holder->parent->members->pdata[other->rank] = other;
-    holder->parent->members->pdata[rank] = holder;
+    const struct pool_holder *parent = holder->parent;
+    GArray *ranks = parent->ranks;
+    if (holder->held > 0) g_queue_unlink(rank_of(parent, holder->held), &holder->link);
+    holder->held = held;
+    if (held > ranks->len) g_array_set_size(ranks, held);
+    if (held > 0) g_queue_push_tail_link(rank_of(parent, held), &holder->link);
+    if (g_queue_is_empty(rank_of(parent, ranks->len))) g_array_set_size(ranks, ranks->len - 1);
 }
 
-/* A count changes only by one, so a swap with the first or last of its equals keeps the order. */
-static void grow(struct pool_holder *holder)
+/* Of equals, it is the one that has not changed for the longest time. Otherwise a flood of new keys
+ * would displace each request as soon as it was admitted. */
+static struct pool_holder *largest_member(const struct pool_holder *parent)
 {
-    swap_with_rank(holder, count_members_above(holder->parent, holder->held));
-    holder->held += 1;
-}
-
-/* May free the holder. */
-static void shrink(struct pool_holder *holder, GHashTable *table)
-{
-    swap_with_rank(holder, count_members_above(holder->parent, holder->held - 1) - 1);
-    holder->held -= 1;
-    if (holder->held > 0) return;
-    g_ptr_array_remove_index(holder->parent->members, holder->rank);
-    g_hash_table_remove(table, holder->name);
+    return g_queue_peek_head(rank_of(parent, parent->ranks->len));
 }
 
 /* A difference of one does not count, because the two would only take turns in displacing each
  * other. */
 static bool is_among_largest(const struct pool_holder *holder)
 {
-    return holder->held + 1 >= member_at(holder->parent, 0)->held;
+    return holder->held + 1 >= largest_member(holder->parent)->held;
 }
 
 static struct pool_holder *largest_key(const struct connection_pool *pool)
 {
-    return member_at(member_at(pool->root, 0), 0);
+    return largest_member(largest_member(pool->root));
 }
 
 /* ---------------------------------------------------------------- holders */
@@ -83,16 +71,15 @@ static struct pool_holder *largest_key(const struct connection_pool *pool)
 static void holder_free(void *data)
 {
     g_autofree struct pool_holder *holder = data;
-    g_clear_pointer(&holder->members, g_ptr_array_unref);
+    g_clear_pointer(&holder->ranks, g_array_unref);
 }
 
 static struct pool_holder *add_member(struct pool_holder *parent, GHashTable *table,
                                       const char *name)
 {
     struct pool_holder *holder = g_malloc(sizeof *holder + strlen(name) + 1);
-    *holder = (struct pool_holder){.parent = parent, .rank = parent->members->len};
+    *holder = (struct pool_holder){.parent = parent, .link.data = holder};
     strcpy(holder->name, name);
-    g_ptr_array_add(parent->members, holder);
     g_hash_table_insert(table, holder->name, holder);
     return holder;
 }
@@ -106,7 +93,7 @@ static struct pool_holder *find_or_add_key(struct connection_pool *pool, const c
     struct pool_holder *service = g_hash_table_lookup(pool->services, service_name);
     if (service == NULL) {
         service = add_member(pool->root, pool->services, service_name);
-        service->members = g_ptr_array_new();
+        service->ranks = ranks_new();
     }
     return add_member(service, pool->keys, name);
 }
@@ -130,8 +117,8 @@ void *connection_pool_claim(struct connection_pool *pool, struct pool_place *pla
     struct pool_holder *key = find_or_add_key(pool, name);
     place->holder = key;
     g_queue_push_tail_link(&key->places, &place->link);
-    grow(key);
-    grow(key->parent);
+    set_held(key, key->held + 1);
+    set_held(key->parent, key->parent->held + 1);
     pool->root->held += 1;
     if (pool->root->held <= pool->full) return NULL;
     struct pool_holder *largest = largest_key(pool);
@@ -145,8 +132,10 @@ void connection_pool_release(struct connection_pool *pool, struct pool_place *pl
     if (key == NULL) return;
     struct pool_holder *service = key->parent;
     g_queue_unlink(&key->places, &place->link);
-    shrink(key, pool->keys);
-    shrink(service, pool->services);
+    set_held(key, key->held - 1);
+    set_held(service, service->held - 1);
+    if (key->held == 0) g_hash_table_remove(pool->keys, key->name);
+    if (service->held == 0) g_hash_table_remove(pool->services, service->name);
     pool->root->held -= 1;
 }
 
@@ -172,7 +161,7 @@ struct connection_pool *connection_pool_new(unsigned capacity)
         .root = g_new0(struct pool_holder, 1),
         .services = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, holder_free),
         .keys = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, holder_free)};
-    pool.root->members = g_ptr_array_new();
+    pool.root->ranks = ranks_new();
     return g_memdup2(&pool, sizeof pool);
 }
 

@@ -3,7 +3,7 @@
  *
  * A holder is named SERVICE/KEY or SERVICE. The largest holder is the largest key of the largest
  * service. From three quarters of the capacity on, it is refused. Beyond seven eighths, it loses
- * its newest place to whoever claims one. No operation takes more than logarithmic time. */
+ * its newest place to whoever claims one. Each operation takes constant time. */
 #ifndef BROOD_PROXY_DECIDE_CONNECTION_POOL_H
 #define BROOD_PROXY_DECIDE_CONNECTION_POOL_H
 
