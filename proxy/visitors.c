@@ -197,7 +197,8 @@ static bool has_backlog(const struct visitor *visitor)
         return true;
     size_t bytes = client->input->len + visitor->request.head->len;
     if (upstream != NULL && visitor->phase >= PHASE_RELAYING) bytes += visitor->response.head->len;
-    if (hold != NULL) bytes += hold->collected->len + hold->piece->len;
+    if (hold != NULL) bytes += hold->collected->len;
+    if (hold != NULL && hold->piece != NULL) bytes += hold->piece->len;
     return bytes > BACKLOG_BYTES;
 }
 

@@ -34,7 +34,7 @@ enum hold_state {
 struct response_hold {
     enum hold_state state;
     GString *collected; /* the owner appends to it, unless the hold is full */
-    GString *piece;     /* waits for the save */
+    GString *piece;     /* waits for the save; otherwise NULL */
     uint64_t since_ms;  /* of HOLD_COLLECTING */
 };
 
