@@ -30,6 +30,7 @@ SHARED = {
     "agent/isolation/network_namespace": (RUNNER,),
     "agent/isolation/prepared_namespaces": (RUNNER,),
     "agent/isolation/system_root": (RUNNER,),
+    "agent/isolation/node_flows": (RUNNER,),  # its relay shares the ports as the gateway does
     f"{WARDEN}/kernel/process_tag": FEATURES,
     f"{WARDEN}/kernel/node_memory": ("agent", "cli/commands"),  # placement counts what is enforced
 }
