@@ -5307,6 +5307,7 @@ components:
         ran_ms: {"type": "integer", "format": "int64"}
         ready: {"type": "boolean", "x-default": false}
         awaits_health: {"type": "boolean", "description": "It is starting, and has passed its `ready` check but not yet its health check."}
+        awaits_admission: {"type": "boolean", "description": "It is starting, but its node has not admitted the start yet, so it has no process."}
         checked_index: {"type": "integer", "format": "int64"}
         status_text: {"type": "string"}
         user: {"type": "string", "description": "The user of its newest process. A report omits it if the spec or the node's registration names that user."}
@@ -5675,7 +5676,7 @@ components:
       properties:
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. For an isolated child, this port exists only inside its network: any number can be used, and 0 means 8080."}
         hosts: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "Further host names. In `*.DOMAIN`, the first label is the key."}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`. Waiting for other starts does not count."}
         publish: {"type": "boolean", "x-default": false, "description": "Also opens the port at the node's address and publishes it for discovery, which bypasses any login."}
     ExposedList:
       type: "object"
@@ -6681,7 +6682,7 @@ components:
         headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
         status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "The start fails if the child is not ready by then."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "The start fails if the child is not ready by then. Waiting for other starts does not count."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long the child must run after passing the check."}
     RebalancePlan:
       type: "object"
@@ -7489,7 +7490,7 @@ components:
       properties:
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "A label from `ports`. The default is the only port, or else `http`, which is declared if there are no ports. It is the default for `ready.port`, and the `ready` type `none` becomes `tcp`. For an isolated child, this port exists only inside its network: any number can be used, and 0 means 8080."}
         hosts: {"type": "array", "maxItems": 16, "items": {"type": "string"}, "description": "Further host names. In `*.DOMAIN`, the first label is the key."}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "nullable": true, "description": "How long a request may wait for a process, or make no progress. The default is the proxy's `--timeout`. Waiting for other starts does not count."}
         publish: {"type": "boolean", "description": "Also opens the port at the node's address and publishes it for discovery, which bypasses any login."}
     StoredFilesStore:
       type: "object"
@@ -7656,7 +7657,7 @@ components:
         headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
         status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
         command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
-        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The start fails if the child is not ready by then."}
+        timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The start fails if the child is not ready by then. Waiting for other starts does not count."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "How long the child must run after passing the check."}
     StoredReloadSpec:
       type: "object"

@@ -5,6 +5,8 @@
 
 /* A longer gap between two ticks does not count: a report of a crash may be waiting unread. */
 #define GAP_MAX_MS 500
+/* The deadline does not begin while a new process awaits admission. That is checked this often. */
+#define ADMISSION_REVIEW_MS 1000u
 
 /* When this leader first saw an index. */
 struct mark {
@@ -15,6 +17,7 @@ struct timer {
     uint64_t number, modify_index; /* of the rollout */
     struct mark progress;
     uint64_t deadline_ms;
+    uint64_t examined_ms; /* when its steps were last searched for one that awaits admission */
     uint64_t due_ms, stable_ms; /* when the next step passes (UINT64_MAX: none), and its period */
     GArray *watched; /* struct mark, oldest first: steps became ready up to these indexes */
 };
@@ -111,8 +114,12 @@ static void tick_rollout(struct rollout_timers *timers, const struct state *stat
         if (now_ms - mark.seen_ms < timer->stable_ms) break;
         stable_index = mark.index;
     }
-    uint64_t idle_ms = now_ms - timer->progress.seen_ms;
     uint64_t deadline_ms = timer->deadline_ms;
+    if (now_ms - timer->examined_ms >= MIN(deadline_ms / 2, ADMISSION_REVIEW_MS)) {
+        timer->examined_ms = now_ms;
+        if (rollout_awaits_admission(state, rollout)) timer->progress.seen_ms = now_ms;
+    }
+    uint64_t idle_ms = now_ms - timer->progress.seen_ms;
     bool late = head->state == ROLLOUT(RUNNING) && idle_ms >= deadline_ms &&
                 idle_ms - deadline_ms >= rollout_grace_ms(state, rollout);
     if (stable_index == 0 && !late && !rollout->is_deferred) return;

@@ -148,6 +148,7 @@ static bool is_assumed_wanted(const struct child_record *old, const struct child
     if (old == NULL || child_is_asleep(old) || old->generation != next->generation) return true;
     if (old->state == CHILD(UNKNOWN) || old->want_down) return true;
     if (old->rare->awaits_place != next->rare->awaits_place) return true;
+    if (old->assigned->awaits_admission && next->pid != 0) return true;
     if (child_new_failures(old, next) > 0)
         return old->rare->failed_ms == 0 || old->rare->failed_ms + RECENT_MS < now_ms;
     return worker_is_sound(old, now_ms) && !child_serves(next);
@@ -299,7 +300,9 @@ void worker_retire(struct state *state, const struct child_record *worker)
         return;
     }
     bool works = child_serves(worker) && !worker_is_failing(worker, state->steady_ms);
-    g_autofree char *failure = works ? NULL : g_strdup(worker_failure_text(worker));
+    bool is_untried =
+        worker->assigned->awaits_admission && !worker_is_failing(worker, state->steady_ms);
+    g_autofree char *failure = works || is_untried ? NULL : g_strdup(worker_failure_text(worker));
     if (worker->node == NULL) {
         worker_put_to_sleep(state, worker, failure);
         return;
@@ -308,7 +311,7 @@ void worker_retire(struct state *state, const struct child_record *worker)
     string_set(&next->rare->worker_failure, failure);
     next->rare->woken_for_trial = false;
     extend_demand(state, next); /* it may decline an idle stop */
-    if (!child_serves(worker)) child_order_stop(state, next, failure);
+    if (!child_serves(worker)) child_order_stop(state, next, failure ?: REASON_IDLE);
     else if (failure != NULL) child_plan_stop(state, next, STOP_FOR(STOP), failure);
     else child_plan_stop(state, next, STOP_FOR(IDLE), REASON_IDLE);
     child_stop_enter(state, next, child_stop(next)->phase, STOP_FOR(IDLE));

@@ -23,7 +23,8 @@ static bool has_had_attempt(const struct state *state, const struct child_record
 {
     if (child_is_unplaced(worker)) return !worker_awaits_memory(state, worker);
     if (worker->epoch < worker->rare->woken_index) return false;
-    return child_drift(worker) != DRIFT_STARTING || worker->rare->streak > 0;
+    bool is_starting = child_drift(worker) == DRIFT_STARTING || worker->assigned->awaits_admission;
+    return !is_starting || worker->rare->streak > 0;
 }
 
 /* The failing worker that is to give way, or NULL. One without a process is preferred. */

@@ -40,6 +40,7 @@ enum drift child_drift(const struct child_record *child)
             return DRIFT_QUEUED;
         return child_assigned_spec(child)->has_time_limit ? DRIFT_WORKING : DRIFT_NONE;
     default:
+        if (child->assigned->awaits_admission) return DRIFT_QUEUED;
         if (child_start_is_overdue(child)) return DRIFT_FAILING;
         return child->failure == FAILURE(HEALTH) ? DRIFT_FAILING : DRIFT_STARTING;
     }

@@ -292,6 +292,7 @@ void child_copy_status(struct child_record *child, const Brood__ChildStatus *sta
     child->assigned->checked_index = status->checked_index;
     child->unkillable = status->unkillable;
     child->assigned->awaits_dependents = status->awaits_dependents;
+    child->assigned->awaits_admission = status->awaits_admission;
     child->failure = status->failure;
     string_set(&child->assigned->replaced_file, status->replaced_file);
     string_set(&child->assigned->exceeded_limit, status->exceeded_limit);

@@ -390,6 +390,17 @@ uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollo
     return (uint64_t)grace_ms;
 }
 
+bool rollout_awaits_admission(const struct state *state, const struct rollout *rollout)
+{
+    EACH_STEP (step, rollout, STEPS_STARTING) {
+        g_autofree char *name = step_subject(step);
+        const struct child_record *child = state_child(state, name);
+        if (child != NULL && child->assigned->awaits_admission && child->incarnation == 0)
+            return true;
+    }
+    return false;
+}
+
 /* ---------------------------------------------------------------- the store */
 
 static int compare_numbers(const void *a, const void *b, void *data G_GNUC_UNUSED)

@@ -169,6 +169,9 @@ bool rollout_only_watches(const struct rollout *rollout);
 /* How much longer than deadline_ms the rollout may go without progress at present, because
  * processes of earlier specs are using their time to stop. Cost: O(starting steps). */
 uint64_t rollout_grace_ms(const struct state *state, const struct rollout *rollout);
+/* Whether the node of a child that it has replaced has yet to admit the new process. Cost: O(steps
+ * that are starting). */
+bool rollout_awaits_admission(const struct state *state, const struct rollout *rollout);
 bool rollout_is_active(const struct rollout *rollout);
 /* Its change for this workload, or NULL. Borrowed. Cost: O(changes). */
 const struct change *rollout_find_change(const struct rollout *rollout, const char *name);

@@ -63,6 +63,29 @@ START_TEST(a_step_does_not_miss_its_deadline_while_it_is_deferred)
 }
 END_TEST
 
+START_TEST(a_deadline_does_not_run_while_a_start_awaits_admission)
+{
+    add_node("n1", "a");
+    DO(apply_manifest("{'update':{'deadline_ms':1000},"
+                      "'children':[{'name':'web','count':1,'command':['x']}]}"));
+    DO(assign(state, "web-0", "n1"));
+    g_autoptr(GPtrArray) commands = g_ptr_array_new_with_free_func(message_free);
+    struct rollout_timers *timers = rollout_timers_new();
+    uint64_t now_ms = 0;
+    for (int is_waiting = 1; is_waiting >= 0; is_waiting--) {
+        Brood__Command *command = report(state, "web-0", BROOD__CHILD_STATE__STARTING, false);
+        Brood__ChildStatus *status = command->report->report->children[0];
+        MESSAGE_SET(status, incarnation, !is_waiting);
+        MESSAGE_SET(status, awaits_admission, is_waiting);
+        DO(command);
+        for (int i = 0; i < 30; i++, now_ms += 100)
+            rollout_timers_tick(timers, state, now_ms, commands);
+        ck_assert((commands->len == 0) == is_waiting);
+    }
+    rollout_timers_free(timers);
+}
+END_TEST
+
 /* The batch is full after db-n1, and the creation of db-n2 needs no slot. */
 START_TEST(a_batch_does_not_separate_replicas_that_share_a_slot)
 {
@@ -245,6 +268,7 @@ TCase *large_change_tests(void)
     tcase_set_timeout(tests, 300);
     tcase_add_test(tests, a_large_release_begins_in_batches);
     tcase_add_test(tests, a_step_does_not_miss_its_deadline_while_it_is_deferred);
+    tcase_add_test(tests, a_deadline_does_not_run_while_a_start_awaits_admission);
     tcase_add_test(tests, a_batch_does_not_separate_replicas_that_share_a_slot);
     tcase_add_loop_test(tests, a_large_supervisor_is_deleted_in_batches, 0, 2);
     tcase_add_test(tests, a_deletion_that_only_waits_for_processes_is_not_repeated);

@@ -175,6 +175,21 @@ static void set_up_sleepers(void)
 
 /* ---------------------------------------------------------- failing workers */
 
+START_TEST(a_key_that_retires_before_its_start_is_admitted_has_not_failed)
+{
+    bool is_admitted = _i == 1;
+    DO(request('c'));
+    advance('c');
+    Brood__Command *command = report(state, name_of('c'), STATE(STARTING), false);
+    MESSAGE_SET(command->report->report->children[0], awaits_admission, !is_admitted);
+    DO(command);
+    wait_ms(worker_unwanted_at_ms(worker('c')) - state_steady_ms(state));
+    retire('c');
+    advance('c');
+    ck_assert((key_failure(state_sleeper(state, name_of('c'))) != NULL) == is_admitted);
+}
+END_TEST
+
 START_TEST(requests_for_a_worker_on_a_silent_node_write_nothing)
 {
     DO(request('c'));
@@ -1212,6 +1227,8 @@ Suite *suite_failing_workers(void)
     TCase *tests = tcase_create("failing_workers");
     tcase_set_timeout(tests, 60);
     tcase_add_checked_fixture(tests, set_up_sleepers, tear_down);
+    tcase_add_loop_test(tests, a_key_that_retires_before_its_start_is_admitted_has_not_failed, 0,
+                        2);
     tcase_add_test(tests, requests_keep_a_pending_worker_awake_with_few_writes);
     tcase_add_test(tests, requests_for_a_worker_on_a_silent_node_write_nothing);
     tcase_add_test(tests, a_request_waits_for_three_starts_and_a_later_one_for_one_more);

@@ -255,6 +255,7 @@ static Brood__Command *random_child_command(GRand *random, const struct state *s
                                         "'marks':[{'path_hash':1,'mark':'a','filled':true}]}");
         } else if (!ended && g_rand_boolean(random)) {
             status->user = g_strdup("former-default");
+            MESSAGE_SET(status, awaits_admission, reported == BROOD__CHILD_STATE__STARTING);
             status->limits_in_force = g_new0(char *, 1);
             status->limits_in_force[status->n_limits_in_force++] = g_strdup("memory:cgroup1");
             status->replaced_file = g_strdup("/usr/lib/libz.so.1");
