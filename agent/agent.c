@@ -338,6 +338,12 @@ static void report_again(const char *name, void *data)
     if (!agent->warden.is_lost) agent_report(name, agent);
 }
 
+static bool await_start(const char *name, uint32_t *position, void *data)
+{
+    const struct agent *agent = data;
+    return start_admission_await(agent->admission, name, position);
+}
+
 static void open_exposure(struct agent *agent)
 {
     struct exposure_options options = {.loop = &agent->loop,
@@ -347,6 +353,7 @@ static void open_exposure(struct agent *agent)
                                        .data = agent,
                                        .used = record_visit,
                                        .may_have_streams = await_proxy,
+                                       .await_start = await_start,
                                        .leaves_port_open = leaves_port_open,
                                        .has_lost_state = has_lost_state,
                                        .await_output = await_output};
@@ -552,8 +559,22 @@ static bool open_files(struct agent *agent, GError **error)
     return agent->saves != NULL;
 }
 
+static void excuse_delay(const char *name, uint64_t lost_ms, void *data)
+{
+    const struct agent *agent = data;
+    child_checks_excuse_delay(agent->checks, name, lost_ms);
+}
+
+static void admit_starts(void *data)
+{
+    struct agent *agent = data;
+    if (!agent->warden.is_lost) agent_finish_turn(agent);
+}
+
 static void open_starts(struct agent *agent)
 {
+    agent->admission = start_admission_open(&(struct start_admission_options){
+        &agent->loop, agent->manager, &agent->warden, agent, excuse_delay, admit_starts});
     agent->records = child_records_open(
         (struct child_records_options){&agent->loop, agent->manager, agent->store, agent->session,
                                        agent, agent_on_record_written});
@@ -565,6 +586,7 @@ static void open_starts(struct agent *agent)
                                                         .directories = agent->directories,
                                                         .artifacts = agent->artifacts,
                                                         .saves = agent->saves,
+                                                        .admission = agent->admission,
                                                         .records = agent->records,
                                                         .launch = agent->launch,
                                                         .states = agent->states,
@@ -572,7 +594,8 @@ static void open_starts(struct agent *agent)
                                                         .port_filter = agent->port_filter,
                                                         .api_files = agent->api_files,
                                                         .data = agent,
-                                                        .progressed = agent_finish_turn});
+                                                        .progressed = agent_finish_turn,
+                                                        .changed = report_again});
 }
 
 static bool drain_calls(bool refuse, void *data)
@@ -673,6 +696,7 @@ void agent_close(struct agent *agent)
     saves_close(agent->saves); /* after all that requests saves */
     channels_close(agent->channels);
     exposure_close(agent->exposure);
+    start_admission_close(agent->admission);
     port_filter_free(agent->port_filter);
     outbound_file_close(agent->outbound_file);
     exceeded_limits_close(agent->exceeded_limits);

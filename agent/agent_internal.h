@@ -32,6 +32,7 @@ struct agent {
     struct session *session;
     struct home_cluster *cluster;
     struct certificate_renewal *certificate; /* NULL without --tls-dir */
+    struct start_admission *admission;
     struct starts *starts;
     struct launch *launch;
     struct api_files *api_files;

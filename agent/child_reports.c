@@ -56,6 +56,10 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (start == START_AWAITS_ARTIFACTS) reported.reason = (char *)"fetching artifacts";
     if (start == START_AWAITS_CLEANUP)
         reported.reason = (char *)"waiting for the clean-up of an earlier start";
+    if (start == START_AWAITS_ADMISSION) {
+        reported.reason = (char *)"waiting for its turn: the node is busy with other starts";
+        MESSAGE_SET(&reported, awaits_admission, true);
+    }
     artifact_refs_show(agent->artifacts, &reported);
     Brood__SaveStatus saves;
     if (!saves_show(agent->saves, &reported, &saves)) {

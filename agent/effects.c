@@ -97,6 +97,7 @@ static void carry_out(struct agent *agent, const struct manager_effect *effect,
                       enum manager_event_kind cause)
 {
     exposure_review(agent->exposure, effect->name);
+    starts_review(agent->starts, effect->name);
     switch (effect->kind) {
     case EFFECT_START: starts_begin(agent->starts, effect); break;
     case EFFECT_STOP: carry_out_stop(agent, effect); break;
@@ -136,6 +137,7 @@ static void feed_one(struct agent *agent, const struct manager_event *event)
                       agent->effects, &error))
         g_message("event ignored: %s", error->message);
     if (event->name != NULL) exposure_review(agent->exposure, event->name);
+    if (event->name != NULL) starts_review(agent->starts, event->name);
     /* One event can cause a burst too: a lease releases all starts that have waited for it. */
     bool was_in_burst = starts_are_in_burst(agent->starts);
     if (count_first_starts(agent->effects) > STARTS_PER_BATCH)

@@ -157,7 +157,9 @@ agent_libagent_a_SOURCES = \
 	agent/sleep/eviction.c agent/sleep/eviction.h \
 	agent/sleep/idle.c agent/sleep/idle.h \
 	agent/sleep/decide/use_order.c agent/sleep/decide/use_order.h \
+	agent/start/start_admission.c agent/start/start_admission.h \
 	agent/start/starts.c agent/start/starts.h \
+	agent/start/decide/start_queue.c agent/start/decide/start_queue.h \
 	agent/status/status_socket.c agent/status/status_socket.h \
 	agent/status/decide/local_status.c agent/status/decide/local_status.h \
 	agent/usage/process_watch.c agent/usage/process_watch.h \

@@ -549,6 +549,15 @@ void child_checks_set_frozen(struct child_checks *checks, const char *name, bool
     arm_timer(checks);
 }
 
+void child_checks_excuse_delay(struct child_checks *checks, const char *name, uint64_t lost_ms)
+{
+    struct subject *subject = g_hash_table_lookup(checks->subjects, name);
+    if (subject == NULL) return;
+    check_excuse_delay(&subject->policy, lost_ms);
+    set_deadline(subject, check_deadline_ms(&subject->policy));
+    arm_timer(checks);
+}
+
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket)
 {

@@ -37,6 +37,8 @@ void child_checks_ask_busy(struct child_checks *checks, const char *name);
 /* Reports that the child's processes are frozen, or no longer. That time is not held against them.
  */
 void child_checks_set_frozen(struct child_checks *checks, const char *name, bool frozen);
+/* Gives a starting process more time to become ready, because other starts have delayed it. */
+void child_checks_excuse_delay(struct child_checks *checks, const char *name, uint64_t lost_ms);
 /* Takes ownership of a process's NOTIFY_SOCKET. */
 void child_checks_attach(struct child_checks *checks, const struct warden_identity *identity,
                          int socket);

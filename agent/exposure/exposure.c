@@ -402,6 +402,22 @@ static void update_watch(struct proxy_link *link, const Brood__RouteMessage *mes
     }
 }
 
+static void answer_await(struct proxy_link *link, const char *name)
+{
+    const struct exposure_options *options = &link->exposure->options;
+    const Brood__Assignment *assignment = manager_assignment(options->manager, name);
+    if (assignment == NULL || assignment->workload == NULL) return;
+    if (link->scope != SCOPE_ALL && !g_hash_table_contains(link->workloads, assignment->workload))
+        return;
+    uint32_t position;
+    if (!options->await_start(name, &position, options->data)) return;
+    Brood__RouteMessage message = BROOD__ROUTE_MESSAGE__INIT;
+    message.kind = ROUTE_MESSAGE(DELAYED);
+    message.name = (char *)name;
+    MESSAGE_SET(&message, number, position);
+    route_message_send(link->link, &message);
+}
+
 /* ------------------------------------------------------------------ durable responses */
 
 static void send_saved(struct proxy_link *link, const char *name, uint64_t number,
@@ -572,6 +588,7 @@ static void on_received(const struct link_frame *frame, void *data)
     case ROUTE_MESSAGE(TICKET): renew_ticket(link, message); break;
     case ROUTE_MESSAGE(WATCH): add_watch(link, message->name, message->number); break;
     case ROUTE_MESSAGE(UNWATCH): g_hash_table_remove(link->watches, message->name); break;
+    case ROUTE_MESSAGE(AWAIT): answer_await(link, message->name); break;
     case ROUTE_MESSAGE(SAVE): begin_save(link, message); break;
     case ROUTE_MESSAGE(ATTACH): attach(link, message->socket); break;
     case ROUTE_MESSAGE(MAKE_ROOM):

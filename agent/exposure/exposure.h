@@ -20,6 +20,8 @@ struct exposure_options {
     void (*used)(const char *name, uint64_t unused_ms, void *data);
     /* The link of a proxy that was using the child has ended. */
     void (*may_have_streams)(const char *name, void *data);
+    /* start_admission_await. */
+    bool (*await_start)(const char *name, uint32_t *position, void *data);
     /* As in struct child_checks_hooks. */
     bool (*leaves_port_open)(const Brood__ChildSpec *spec, void *data);
     /* states_has_diverged. */

@@ -8,6 +8,9 @@
 #include "lib/model/spec/isolation.h"
 #include <inttypes.h>
 
+/* A shorter wait for admission is not worth a write on every server. */
+#define UNREPORTED_WAIT_MS 500
+
 struct start {
     struct starts *starts;
     char *name;
@@ -19,8 +22,10 @@ struct start {
         struct account_lookup *user;     /* in START_AWAITS_USER */
         struct owner_change *owner;      /* in START_AWAITS_OWNER */
     } job;
-    struct account *account; /* in START_AWAITS_FILES and START_AWAITS_BATCH */
-    GList link;              /* in starts->queue, while start_state_is_queued */
+    struct account *account; /* in START_AWAITS_FILES, and from START_AWAITS_ADMISSION on */
+    uint64_t report_ms;      /* while it is in starts->unreported; otherwise 0 */
+    GList unreported_link;
+    GList link; /* in starts->queue, while start_state_is_queued */
 };
 
 struct starts {
@@ -30,6 +35,7 @@ struct starts {
     GHashTable *waiting;    /* name, borrowed from the value → struct start */
     GQueue queue;           /* struct start, oldest first */
     uint64_t next_batch_ms; /* no batch before this time, so that a slow disk cannot hog the loop */
+    GQueue unreported;      /* struct start in START_AWAITS_ADMISSION, oldest first */
     GQueue failures;        /* struct failed_start, oldest first */
     GHashTable *failed_names; /* the set of their names, borrowed from them */
     struct {
@@ -45,9 +51,16 @@ struct starts {
 
 /* ---------------------------------------------------------------- states */
 
+static void cancel_report(struct start *start)
+{
+    if (start->report_ms != 0) g_queue_unlink(&start->starts->unreported, &start->unreported_link);
+    start->report_ms = 0;
+}
+
 static void enter(struct start *start, enum start_state next)
 {
     g_assert(next >= start->state);
+    cancel_report(start);
     bool was_queued = start_state_is_queued(start->state);
     bool is_queued = start_state_is_queued(next);
     if (is_queued && !was_queued) g_queue_push_tail_link(&start->starts->queue, &start->link);
@@ -79,6 +92,7 @@ static void start_free(void *data)
 {
     struct start *start = data;
     if (start_state_is_queued(start->state)) g_queue_unlink(&start->starts->queue, &start->link);
+    cancel_report(start);
     account_free(start->account);
     g_free(start->name);
     g_free(start);
@@ -98,6 +112,7 @@ static void finish_with_failure(struct start *start, const struct start_failure 
         (struct failed_start){g_strdup(start->name), start->epoch, start->incarnation, *failure};
     g_queue_push_tail(&start->starts->failures, failed);
     g_hash_table_add(start->starts->failed_names, failed->name);
+    start_admission_cancel(start->starts->options.admission, start->name);
     finish(start);
 }
 
@@ -223,42 +238,6 @@ static void finish_alone(struct start *start, const struct account *account)
     else finish_recorded(start, account);
 }
 
-/* ---------------------------------------------------------------- the owner of the data */
-
-/* Once the warden is lost, this and the other callbacks leave their start to the next agent. */
-static void on_owner_changed(const struct account *account, void *data)
-{
-    struct start *start = data;
-    struct starts *starts = start->starts;
-    g_assert(start->state == START_AWAITS_OWNER);
-    if (starts->options.warden->is_lost) return;
-    finish_alone(start, account);
-    starts->options.progressed(starts->options.data);
-}
-
-/* For g_free. */
-static char *data_path_of(const struct start *start)
-{
-    return data_directory_path(launch_agent_directory(start->starts->options.launch), start->name);
-}
-
-static bool needs_owner_change(const struct start *start, const struct account *account)
-{
-    g_autofree char *path = data_path_of(start);
-    return data_directory_needs_owner_change(path, assignment_of(start), account,
-                                             start->starts->options.secured);
-}
-
-static void await_owner(struct start *start, const struct account *account)
-{
-    g_autofree char *path = data_path_of(start);
-    g_message("changing the owner of the data directory name=%s uid=%u", start->name, account->uid);
-    enter(start, START_AWAITS_OWNER);
-    start->job.owner =
-        owner_change_begin(start->starts->owner_changes, path, assignment_of(start)->spec, account,
-                           on_owner_changed, start);
-}
-
 /* ---------------------------------------------------------------- batches */
 
 void starts_set_burst(struct starts *starts, bool is_in_burst)
@@ -293,8 +272,29 @@ static bool is_batch_due(const struct starts *starts)
     return !warden_link_is_behind(starts->options.warden->link);
 }
 
+static void queue_admitted(struct starts *starts)
+{
+    for (const char *name; (name = start_admission_take(starts->options.admission)) != NULL;) {
+        struct start *start = g_hash_table_lookup(starts->waiting, name);
+        g_assert(start != NULL && start->state == START_AWAITS_ADMISSION);
+        enter(start, START_AWAITS_BATCH);
+    }
+}
+
+/* This needs no timer, because the admission reviews its starts frequently while any waits. */
+static void report_long_waits(struct starts *starts)
+{
+    for (struct start *start; (start = g_queue_peek_head(&starts->unreported)) != NULL;) {
+        if (clock_boot_ms() < start->report_ms) return;
+        cancel_report(start);
+        starts->options.changed(start->name, starts->options.data);
+    }
+}
+
 void starts_send_batch(struct starts *starts)
 {
+    queue_admitted(starts);
+    report_long_waits(starts);
     if (!is_batch_due(starts)) return;
     bool is_prepared[STARTS_PER_BATCH];
     const char *prepared_names[STARTS_PER_BATCH] = {NULL};
@@ -332,13 +332,74 @@ static bool is_part_of_burst(const struct start *start)
     return start->incarnation == 1 && starts_have_backlog(start->starts);
 }
 
+/* ---------------------------------------------------------------- admission */
+
+/* Returns false if there is nothing to wait for. */
+static bool await_admission(struct start *start, const struct account *account)
+{
+    const struct starts_options *options = &start->starts->options;
+    if (start_admission_request(options->admission, start->name)) return false;
+    enter_with(start, START_AWAITS_ADMISSION, account);
+    start->report_ms = clock_boot_ms() + UNREPORTED_WAIT_MS;
+    g_queue_push_tail_link(&start->starts->unreported, &start->unreported_link);
+    return true;
+}
+
+static void continue_after_owner(struct start *start, const struct account *account)
+{
+    if (await_admission(start, account)) return;
+    if (is_part_of_burst(start)) enter_with(start, START_AWAITS_BATCH, account);
+    else finish_alone(start, account);
+}
+
+void starts_review(struct starts *starts, const char *name)
+{
+    if (!g_hash_table_contains(starts->waiting, name))
+        start_admission_review(starts->options.admission, name);
+}
+
+/* ---------------------------------------------------------------- the owner of the data */
+
+/* Once the warden is lost, this and the other callbacks leave their start to the next agent. */
+static void on_owner_changed(const struct account *account, void *data)
+{
+    struct start *start = data;
+    struct starts *starts = start->starts;
+    g_assert(start->state == START_AWAITS_OWNER);
+    if (starts->options.warden->is_lost) return;
+    continue_after_owner(start, account);
+    starts->options.progressed(starts->options.data);
+}
+
+/* For g_free. */
+static char *data_path_of(const struct start *start)
+{
+    return data_directory_path(launch_agent_directory(start->starts->options.launch), start->name);
+}
+
+static bool needs_owner_change(const struct start *start, const struct account *account)
+{
+    g_autofree char *path = data_path_of(start);
+    return data_directory_needs_owner_change(path, assignment_of(start), account,
+                                             start->starts->options.secured);
+}
+
+static void await_owner(struct start *start, const struct account *account)
+{
+    g_autofree char *path = data_path_of(start);
+    g_message("changing the owner of the data directory name=%s uid=%u", start->name, account->uid);
+    enter(start, START_AWAITS_OWNER);
+    start->job.owner =
+        owner_change_begin(start->starts->owner_changes, path, assignment_of(start)->spec, account,
+                           on_owner_changed, start);
+}
+
 /* ---------------------------------------------------------------- saved files */
 
 static void continue_after_files(struct start *start, const struct account *account)
 {
     if (needs_owner_change(start, account)) await_owner(start, account);
-    else if (is_part_of_burst(start)) enter_with(start, START_AWAITS_BATCH, account);
-    else finish_alone(start, account);
+    else continue_after_owner(start, account);
 }
 
 static void on_files(void *data)
@@ -389,6 +450,7 @@ static void on_default_user(uv_work_t *work, int status)
         if (account == NULL) finish_with_failure(start, &starts->default_lookup.failure);
         else if (await_files(start, account)) continue;
         else if (needs_owner_change(start, account)) await_owner(start, account);
+        else if (await_admission(start, account)) continue;
         else enter_with(start, START_AWAITS_BATCH, account);
     }
     starts->options.progressed(starts->options.data);
@@ -490,6 +552,7 @@ void starts_begin(struct starts *starts, const struct manager_effect *effect)
 {
     const struct starts_options *options = &starts->options;
     g_assert(!g_hash_table_contains(starts->waiting, effect->name));
+    start_admission_cancel(options->admission, effect->name);
     struct start *start = g_new(struct start, 1);
     *start = (struct start){
         .starts = starts,
@@ -497,6 +560,7 @@ void starts_begin(struct starts *starts, const struct manager_effect *effect)
         .epoch = effect->epoch,
         .incarnation = effect->incarnation,
         .state = START_NOT_WAITING,
+        .unreported_link.data = start,
         .link.data = start,
     };
     g_hash_table_insert(starts->waiting, start->name, start);
@@ -524,6 +588,7 @@ bool starts_cancel(struct starts *starts, const char *name)
         [START_AWAITS_USER] = "the user lookup",
         [START_AWAITS_DEFAULT_USER] = "the user lookup",
         [START_AWAITS_FILES] = "its saved files",
+        [START_AWAITS_ADMISSION] = "its turn to start",
         [START_AWAITS_BATCH] = "its turn to start",
         [START_AWAITS_OWNER] = "the owner of the data directory to be changed",
     };
@@ -537,6 +602,7 @@ bool starts_cancel(struct starts *starts, const char *name)
     case START_AWAITS_OWNER: owner_change_cancel(start->job.owner); break;
     case START_AWAITS_CLEANUP:
     case START_AWAITS_DEFAULT_USER:
+    case START_AWAITS_ADMISSION:
     case START_AWAITS_BATCH: break;
     case START_NOT_WAITING: g_assert_not_reached();
     }

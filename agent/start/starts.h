@@ -16,6 +16,7 @@
 #include "agent/life/child_records.h"
 #include "agent/messages/states.h"
 #include "agent/saves/saves.h"
+#include "agent/start/start_admission.h"
 
 #define STARTS_PER_BATCH 32 /* the starts of a batch share one wait for the disk thread */
 #define STARTS_POLL_MS 5    /* see starts_send_batch */
@@ -27,8 +28,9 @@ enum start_state {
     START_AWAITS_USER,         /* the lookup of the user in its spec */
     START_AWAITS_DEFAULT_USER, /* one lookup, shared by all starts as the agent's user */
     START_AWAITS_FILES,        /* its saved files are being verified or restored */
-    START_AWAITS_BATCH,        /* it is part of a burst of starts */
     START_AWAITS_OWNER,        /* its data directory is being given to its new user */
+    START_AWAITS_ADMISSION,    /* the node's processors are busy with other starts */
+    START_AWAITS_BATCH,        /* it is part of a burst of starts */
 };
 
 /* Whether a start in this state has a place in the queue from which batches are taken. */
@@ -55,6 +57,7 @@ struct starts_options {
     const struct child_directories *directories;
     struct artifact_refs *artifacts;
     struct saves *saves;
+    struct start_admission *admission;
     /* What it then needs. */
     struct child_records *records;
     struct launch *launch;
@@ -65,6 +68,8 @@ struct starts_options {
     void *data;
     /* A wait has ended, so there may be a batch to send or a failure to take. */
     void (*progressed)(void *data);
+    /* The child's start has been in START_AWAITS_ADMISSION for a while. */
+    void (*changed)(const char *name, void *data);
 };
 
 struct starts;
@@ -80,6 +85,9 @@ void starts_begin(struct starts *starts, const struct manager_effect *effect);
 bool starts_resume(struct starts *starts, const char *name);
 /* Makes the waiting start of `name` fail. Returns false if there is none. */
 bool starts_cancel(struct starts *starts, const char *name);
+/* Call it when the manager may have changed the child, whose start may then make room for another.
+ */
+void starts_review(struct starts *starts, const char *name);
 
 /* What the start of `name` is waiting for. */
 enum start_state starts_state(const struct starts *starts, const char *name);
@@ -94,8 +102,9 @@ bool starts_are_in_burst(const struct starts *starts);
 bool starts_have_batch(const struct starts *starts);
 /* The same, but also true while the warden is behind with reading what it was sent. */
 bool starts_have_backlog(const struct starts *starts);
-/* Sends one batch, if one is due. A busy warden may send no message that wakes the loop, so call
- * this every STARTS_POLL_MS while starts_have_batch is true. */
+/* Admits the starts for which there is room, and sends one batch, if one is due. A busy warden may
+ * send no message that wakes the loop, so call this every STARTS_POLL_MS while starts_have_batch is
+ * true. */
 void starts_send_batch(struct starts *starts);
 
 bool starts_have_failures(const struct starts *starts);

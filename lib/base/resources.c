@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <sched.h>
 #include <string.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -87,4 +88,45 @@ struct supply resources_measure_memory(void)
         !proc_read_memory("MemAvailable:", &memory.free))
         return (struct supply){0};
     return memory;
+}
+
+/* In thousandths of a core; UINT32_MAX if the cgroup has no quota. */
+static uint64_t read_cpu_quota(const char *cgroup)
+{
+    g_autofree char *path = g_build_filename(cgroup, "cpu.max", NULL);
+    g_autofree char *text = small_file_read(path, NULL);
+    uint64_t quota_us, period_us;
+    if (text != NULL) {
+        char *rest;
+        quota_us = g_ascii_strtoull(text, &rest, 10);
+        period_us = g_ascii_strtoull(rest, NULL, 10);
+    } else {
+        quota_us = read_number(cgroup, "cpu.cfs_quota_us");
+        period_us = read_number(cgroup, "cpu.cfs_period_us");
+    }
+    /* Version 2 writes "max" for no quota, and version 1 writes -1. */
+    if (quota_us == 0 || quota_us > UINT32_MAX || period_us == 0) return UINT32_MAX;
+    return quota_us * 1000 / period_us;
+}
+
+uint32_t resources_measure_millicores(pid_t parent, const char *cgroup)
+{
+    cpu_set_t allowed;
+    bool is_known = sched_getaffinity(parent, sizeof allowed, &allowed) == 0;
+    uint64_t cores = is_known ? (uint64_t)CPU_COUNT(&allowed) : g_get_num_processors();
+    uint64_t millicores = cores * 1000;
+    char own[PATH_MAX];
+    g_autofree char *path = NULL;
+    if (own_cgroup_read(parent, "cpu", own))
+        path = g_strconcat("/sys/fs/cgroup/cpu", own, "/", NULL);
+    else if (cgroup != NULL) path = g_strconcat(cgroup, "/", NULL);
+    else if (own_cgroup_read(parent, NULL, own))
+        path = g_strconcat("/sys/fs/cgroup", own, "/", NULL);
+    else return (uint32_t)millicores;
+    for (char *end; (end = strrchr(path + 1, '/')) != NULL;) {
+        *end = '\0';
+        uint64_t quota = read_cpu_quota(path);
+        millicores = MIN(millicores, quota);
+    }
+    return (uint32_t)MAX(millicores, 1);
 }

@@ -3,6 +3,7 @@
 #define BROOD_BASE_RESOURCES_H
 
 #include <stdint.h>
+#include <sys/types.h>
 
 #define RESOURCES_INTERVAL_MS 5000 /* between two measurements */
 
@@ -21,5 +22,9 @@ struct resources resources_measure(const char *data_dir);
 /* The machine's memory, of which the part is free that it can provide without swapping. Does not
  * block. */
 struct supply resources_measure_memory(void);
+
+/* The processor time that the children of process `parent` can use together, in thousandths of a
+ * core. `cgroup` is the directory that has their cgroups of version 2, or NULL. Does not block. */
+uint32_t resources_measure_millicores(pid_t parent, const char *cgroup);
 
 #endif

@@ -324,6 +324,11 @@ void child_checks_set_frozen(struct child_checks *checks, const char *name, bool
     (void)checks, (void)name, (void)frozen;
 }
 
+void child_checks_excuse_delay(struct child_checks *checks, const char *name, uint64_t lost_ms)
+{
+    (void)checks, (void)name, (void)lost_ms;
+}
+
 void child_checks_ask_busy(struct child_checks *checks, const char *name)
 {
     (void)checks;

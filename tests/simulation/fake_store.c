@@ -58,6 +58,12 @@ struct resources resources_measure(const char *data_dir)
     return (struct resources){.read_only = node_of_process(world_current())->disk.read_only};
 }
 
+uint32_t resources_measure_millicores(pid_t parent, const char *cgroup)
+{
+    (void)parent, (void)cgroup;
+    return 1000;
+}
+
 struct supply resources_measure_memory(void)
 {
     return (struct supply){0};

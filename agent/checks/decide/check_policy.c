@@ -97,7 +97,7 @@ static bool is_probed(const struct check *check)
 static void begin_readiness(struct check *check, uint64_t started_ms, uint64_t now_ms)
 {
     if (check->means == CHECK_NOTHING) return;
-    check->limit_ms = MAX(started_ms + check->timeout_ms, now_ms + 1);
+    check->limit_ms = MAX(started_ms + check->lost_ms + check->timeout_ms, now_ms + 1);
     /* A new agent must first read the notifications that queued up while there was none. */
     if (started_ms + LATE_MS < now_ms) check->limit_ms = MAX(check->limit_ms, now_ms + GRACE_MS);
     /* `ready` may have used up the time, or have extended it. */
@@ -131,6 +131,7 @@ void check_enter(struct check *check, enum check_phase phase, const Brood__Child
 {
     struct details details = {.means = CHECK_NOTHING};
     if (phase == CHECK_HEALTH) check->ready_has_passed = check->has_pinged = false;
+    if (phase != CHECK_READINESS) check->lost_ms = 0;
     if (phase == CHECK_READINESS) {
         details = readiness_of(spec, check->ready_has_passed);
         check->next_means = details.uses_health ? CHECK_NOTHING : health_of(spec).means;
@@ -167,7 +168,7 @@ void check_request(struct check *check, uint64_t index, uint64_t now_ms)
     check->next_ms = now_ms;
 }
 
-/* ---------------------------------------------------------------- freezes */
+/* ---------------------------------------------------------------- freezes and delays */
 
 static uint64_t frozen_during_probe_ms(const struct check *check, uint64_t now_ms)
 {
@@ -181,6 +182,13 @@ void check_set_frozen(struct check *check, bool frozen, uint64_t now_ms)
     check->probe_frozen_ms = frozen_during_probe_ms(check, now_ms);
     check->is_frozen = frozen;
     check->frozen_ms = now_ms;
+}
+
+void check_excuse_delay(struct check *check, uint64_t lost_ms)
+{
+    if (check->phase != CHECK_READINESS || check->limit_ms == NEVER) return;
+    check->lost_ms += lost_ms;
+    check->limit_ms += lost_ms;
 }
 
 bool check_excuse_timeout(struct check *check, uint64_t now_ms)

@@ -42,6 +42,7 @@ struct check {
     uint64_t explain_ms; /* READINESS: a failed probe is reported from then on */
     bool stopping;       /* HEALTH: it has sent STOPPING=1, and must exit by limit_ms */
     uint64_t limit_ms;   /* when timeout_ms ends; UINT64_MAX: never */
+    uint64_t lost_ms;    /* READINESS: see check_excuse_delay */
     bool is_frozen;      /* since `frozen_ms` */
     uint64_t frozen_ms;
     uint64_t probe_frozen_ms;            /* how long finished freezes have held up the last probe */
@@ -85,6 +86,8 @@ void check_request(struct check *check, uint64_t index, uint64_t now_ms);
 
 /* While the process is frozen, no probe begins and no time limit runs. */
 void check_set_frozen(struct check *check, bool frozen, uint64_t now_ms);
+/* In CHECK_READINESS, this much of the time so far does not count against the timeout. */
+void check_excuse_delay(struct check *check, uint64_t lost_ms);
 /* Call it when a probe has timed out. Returns true if freezes have taken a notable part of its
  * time. The probe is then repeated, and has no result for check_probe_done. */
 bool check_excuse_timeout(struct check *check, uint64_t now_ms);

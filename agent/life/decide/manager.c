@@ -229,6 +229,15 @@ const Brood__ChildStatus *manager_status(const struct manager *manager, const ch
     return child != NULL && child->state != CHILD_DISOWNED ? child->status : NULL;
 }
 
+enum manager_readiness manager_readiness(const struct manager *manager, const char *name)
+{
+    const struct child *child = g_tree_lookup(manager->children, name);
+    if (child == NULL || !child_checks_readiness(child)) return READINESS_NONE;
+    if (child->state == CHILD_RUNNING) return READINESS_PASSED;
+    if (child->state != CHILD_STARTING) return READINESS_NONE;
+    return child->passed_ms != 0 ? READINESS_PASSED : READINESS_PENDING;
+}
+
 struct manager_watched manager_watched(const struct manager *manager, const char *name)
 {
     const struct child *child = g_tree_lookup(manager->children, name);

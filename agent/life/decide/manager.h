@@ -194,6 +194,13 @@ struct sleep_outlook {
  * the manager itself would notice only when a decision depends on it. */
 struct sleep_outlook manager_sleep_outlook(const struct manager *manager, const char *name,
                                            bool is_active, uint64_t now_ms);
+
+enum manager_readiness {
+    READINESS_NONE,    /* it has no readiness check, or is neither starting nor running */
+    READINESS_PENDING, /* its start, which may have no process yet, has still to pass the check */
+    READINESS_PASSED,
+};
+enum manager_readiness manager_readiness(const struct manager *manager, const char *name);
 /* Which checks the agent should run for a child. */
 enum manager_watch {
     WATCH_NOTHING,   /* no process is alive */

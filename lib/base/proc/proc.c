@@ -61,6 +61,13 @@ pid_t proc_parent(pid_t pid)
     return parent > 0 ? (pid_t)parent : 0;
 }
 
+bool proc_is_active(pid_t thread)
+{
+    char text[512];
+    if (!proc_read(thread, "status", text, sizeof text)) return false;
+    return strstr(text, "\nState:\tR") != NULL || strstr(text, "\nState:\tD") != NULL;
+}
+
 bool proc_has_user(pid_t pid, uid_t uid)
 {
     return read_status(pid, "\nUid:") == uid;

@@ -25,6 +25,9 @@ bool proc_open_lines(pid_t pid, const char *file, struct lines *lines);
 bool proc_read_stat(pid_t pid, struct process_stat *stat);
 /* Returns 0 if the parent is unknown. Does not block during an exec. */
 pid_t proc_parent(pid_t pid);
+/* Whether the thread is running, waits for a processor, or is blocked in the kernel (state D). Does
+ * not block during an exec. */
+bool proc_is_active(pid_t thread);
 /* Whether `uid` is the real user of the process. Does not block during an exec. */
 bool proc_has_user(pid_t pid, uid_t uid);
 /* Writes the name of the program, which need not be UTF-8, or "a process" if it is unknown. */

@@ -50,6 +50,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/session/test_reports.c \
 	tests/unit/agent/session/test_session.c \
 	tests/unit/agent/sleep/test_use_order.c \
+	tests/unit/agent/start/test_start_queue.c \
 	tests/unit/agent/status/test_local_status.c \
 	tests/unit/agent/suites.h \
 	tests/unit/agent/test_agent_http.c \

@@ -25,6 +25,7 @@ Suite *suite_reports(void);
 Suite *suite_assignment_events(void);
 Suite *suite_environment(void);
 Suite *suite_start_failure(void);
+Suite *suite_start_queue(void);
 Suite *suite_store(void);
 Suite *suite_logs(void);
 Suite *suite_launch(void);
