@@ -12,6 +12,8 @@
 #define UNUSED_RECONNECT_MS 5000 /* only to notice the end of a failure */
 #define EAGER_FAILURES 10        /* each of which has the servers asked at once */
 #define BUSY_PING_MS 1000
+#define AWAIT_MS 100 /* at least, between two AWAITs. A quick start needs none */
+#define POSITION_KEPT_MS 1000
 #define UNUSED_MS 60000
 #define RESTART_MS 10000 /* how long saves wait for an agent that may only be restarting */
 
@@ -149,6 +151,12 @@ static void take_pong(struct node_link *link, uint64_t number)
     if (number == link->ping) link->pong = number;
 }
 
+static void take_delay(struct node_link *link, const Brood__RouteMessage *delayed)
+{
+    struct watch *watch = g_hash_table_lookup(link->watches, delayed->name);
+    if (watch != NULL) watch->delay = (struct start_delay){node_link_now_ms(link), delayed->number};
+}
+
 static void on_received(const struct link_frame *frame, void *data)
 {
     struct node_link *link = data;
@@ -158,6 +166,7 @@ static void on_received(const struct link_frame *frame, void *data)
     else if (call_link_is_congested(link->link)) on_broken("it does not read", link);
     else if (message->kind == ROUTE_MESSAGE(HELLO)) take_hello(link, message);
     else if (message->kind == ROUTE_MESSAGE(PONG)) take_pong(link, message->number);
+    else if (message->kind == ROUTE_MESSAGE(DELAYED)) take_delay(link, message);
     else processes_take_message(link, message);
 }
 
@@ -244,7 +253,8 @@ void node_link_watch(struct node_link *link, const char *name, uint64_t epoch,
 {
     const struct watch *known = g_hash_table_lookup(link->watches, name);
     if (known != NULL && known->epoch == epoch) return;
-    struct watch watch = {epoch, g_strdup(destination)};
+    struct watch watch = {
+        .epoch = epoch, .destination = g_strdup(destination), .awaited_ms = node_link_now_ms(link)};
     g_hash_table_insert(link->watches, g_strdup(name), g_memdup2(&watch, sizeof watch));
     processes_drop(link, name);
     send_watch(link, name, epoch);
@@ -258,6 +268,23 @@ void node_link_unwatch(struct node_link *link, const char *name)
     if (!g_hash_table_remove(link->watches, name)) return;
     if (!processes_drop(link, name) && link->state == LINK_OPEN)
         route_message_send_name(link->link, ROUTE_MESSAGE(UNWATCH), name);
+}
+
+void node_link_await(struct node_link *link, const char *name)
+{
+    struct watch *watch = g_hash_table_lookup(link->watches, name);
+    if (watch == NULL || link->state != LINK_OPEN) return;
+    if (node_link_now_ms(link) < watch->awaited_ms + AWAIT_MS) return;
+    watch->awaited_ms = node_link_now_ms(link);
+    route_message_send_name(link->link, ROUTE_MESSAGE(AWAIT), name);
+}
+
+struct start_delay node_link_start_delay(const struct node_link *link, const char *name)
+{
+    const struct watch *watch = g_hash_table_lookup(link->watches, name);
+    struct start_delay delay = watch != NULL ? watch->delay : (struct start_delay){0};
+    if (delay.heard_ms + POSITION_KEPT_MS < node_link_now_ms(link)) delay.position = 0;
+    return delay;
 }
 
 /* ------------------------------------------------------------------ failures */

@@ -37,6 +37,10 @@ void node_link_watch(struct node_link *link, const char *name, uint64_t epoch,
                      const char *destination);
 /* Withdraws the child's route. The requests that use it continue. */
 void node_link_unwatch(struct node_link *link, const char *name);
+/* Call it repeatedly while visitors wait for a watched child that is not offered. */
+void node_link_await(struct node_link *link, const char *name);
+/* The agent's answer to that. */
+struct start_delay node_link_start_delay(const struct node_link *link, const char *name);
 
 /* Whether it should get a new ticket. One that is on `standby` keeps a ticket although it is not in
  * use, so that it can be opened while the servers are down. */

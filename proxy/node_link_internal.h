@@ -49,6 +49,8 @@ struct node_link {
 struct watch {
     uint64_t epoch;
     char *destination;
+    uint64_t awaited_ms; /* when the last AWAIT, or else the WATCH, was sent */
+    struct start_delay delay;
 };
 
 static inline uint64_t node_link_now_ms(const struct node_link *link)

@@ -17,6 +17,12 @@ struct route {
     struct upstream_pool pool;
 };
 
+/* What an agent has last said about a start that other starts delay. */
+struct start_delay {
+    uint64_t heard_ms; /* by uv_now; 0: it has said nothing */
+    uint64_t position; /* among the waiting starts of its service; 0: it is not waiting */
+};
+
 enum route_outcome {
     ROUTE_MAY_CONNECT,
     ROUTE_TRY_AGAIN, /* with routes_acquire */

@@ -365,6 +365,23 @@ static struct route *choose_route(struct destination *destination)
     return stopping;
 }
 
+/* The link and the name of the child whose start is followed for the visitors. NULL: there is none.
+ */
+static struct node_link *find_start(const struct destination *destination, const char **name)
+{
+    if (destination->places->len == 0) return NULL;
+    const Brood__RoutePlace *place = destination->places->pdata[0];
+    *name = place->name;
+    return server_view_link(destination->routes->view, place->node);
+}
+
+static void await_start(const struct destination *destination)
+{
+    const char *name;
+    struct node_link *link = find_start(destination, &name);
+    if (link != NULL && destination->offered->len == 0) node_link_await(link, name);
+}
+
 /* Serves the waits, or asks for what they need. Frees a destination that is no longer needed. */
 static void advance(void *data)
 {
@@ -378,6 +395,7 @@ static void advance(void *data)
     if (is_gone || choose_route(destination) != NULL) finish_waits(destination, CAUSE_NONE);
     else if (workload->stopped) finish_waits(destination, CAUSE_STOPPED);
 
+    if (destination->waits.length > 0 || expects_return(destination)) await_start(destination);
     if (needs_wake(destination)) {
         continue_wake(destination);
     } else if (destination->waits.length > 0 || expects_return(destination)) {
@@ -541,6 +559,14 @@ enum cause routes_explain_delay(struct routes *routes, const struct target *targ
     }
     if (server_view_state(routes->view) != VIEW_CURRENT) return CAUSE_SERVERS_UNREACHABLE;
     return destination->offered->len > 0 ? CAUSE_CONNECT_FAILED : CAUSE_NOT_READY;
+}
+
+struct start_delay routes_start_delay(const struct routes *routes, const struct target *target)
+{
+    const struct destination *destination = g_hash_table_lookup(routes->destinations, target->name);
+    const char *name;
+    const struct node_link *link = destination != NULL ? find_start(destination, &name) : NULL;
+    return link != NULL ? node_link_start_delay(link, name) : (struct start_delay){0};
 }
 
 void routes_expect_return(struct routes *routes, const struct target *target)

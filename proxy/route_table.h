@@ -59,6 +59,8 @@ void routes_await(struct routes *routes, const struct target *target,
                   struct route_request *request);
 /* Why a request has not reached its target yet. */
 enum cause routes_explain_delay(struct routes *routes, const struct target *target);
+/* Whether and when other starts on its node have delayed the start of the target. */
+struct start_delay routes_start_delay(const struct routes *routes, const struct target *target);
 /* A visitor that waits for the target is about to leave, and to come back in a moment. Its wake-up
  * continues meanwhile, and a failure is kept for it. */
 void routes_expect_return(struct routes *routes, const struct target *target);

@@ -47,6 +47,7 @@ struct exchange {
     struct destination destination;
     struct target target;
     uint64_t timeout_ms;
+    uint64_t delayed_ms;          /* by other starts, which does not count against that */
     bool has_asked_servers;       /* whether the target exists or is stopped */
     bool has_used_old_connection; /* so it is repeated at most once for that reason */
     enum cause cause;
@@ -464,7 +465,7 @@ static void set_upstream(struct visitor *visitor, struct tcp_socket *upstream)
 static void wait_until_age(struct visitor *visitor, uint64_t age_ms)
 {
     const struct exchange *exchange = &visitor->exchange;
-    uint64_t end_ms = exchange->began_ms + MIN(age_ms, exchange->timeout_ms);
+    uint64_t end_ms = exchange->began_ms + MIN(age_ms, exchange->delayed_ms + exchange->timeout_ms);
     uint64_t now_ms = uv_now(visitor->all->loop);
     tcp_socket_set_timeout(visitor->client, end_ms > now_ms ? end_ms - now_ms : 1);
 }
@@ -782,17 +783,30 @@ static void step_tunnel(struct visitor *visitor)
 
 /* ---------------------------------------------------------------- connections */
 
+static void send_waiting_page(struct visitor *visitor, uint64_t position)
+{
+    visitor->exchange.cause = CAUSE_STARTING;
+    bool keeps_client = begin_page(visitor, cause_rows[CAUSE_STARTING].status);
+    visitor->exchange.body_bytes = forwarding_write_waiting_page(
+        &visitor->request, position, keeps_client, visitor->client->output);
+    finish_response(visitor);
+}
+
 /* A browser gets the waiting page if nothing but the program's start delays its request. */
 static void time_out_unsent(struct visitor *visitor)
 {
     struct routes *routes = visitor->all->routes;
-    const struct exchange *exchange = &visitor->exchange;
+    struct exchange *exchange = &visitor->exchange;
     enum cause cause = routes_explain_delay(routes, &exchange->target);
-    if (uv_now(visitor->all->loop) >= exchange->began_ms + exchange->timeout_ms) {
+    struct start_delay delay = routes_start_delay(routes, &exchange->target);
+    if (delay.heard_ms > exchange->began_ms + exchange->delayed_ms)
+        exchange->delayed_ms = delay.heard_ms - exchange->began_ms;
+    uint64_t end_ms = exchange->began_ms + exchange->delayed_ms + exchange->timeout_ms;
+    if (uv_now(visitor->all->loop) >= end_ms) {
         fail(visitor, cause);
     } else if (cause == CAUSE_NOT_READY && forwarding_is_navigation(&visitor->request)) {
         routes_expect_return(routes, &exchange->target);
-        fail(visitor, CAUSE_STARTING);
+        send_waiting_page(visitor, delay.position);
     } else {
         wait_until_age(visitor, uv_now(visitor->all->loop) - exchange->began_ms + WAITING_PAGE_MS);
     }

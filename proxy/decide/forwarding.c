@@ -1,14 +1,18 @@
 #include "proxy/decide/forwarding.h"
 #include "lib/base/decimal.h"
 #include "lib/base/each.h"
+#include <inttypes.h>
 #include <string.h>
 
 #define TEXT_TYPE "text/plain; charset=utf-8"
+/* For a URL with a fragment, a browser takes the Refresh header as a jump within the page. */
 #define WAITING_PAGE                                                                               \
     "<!DOCTYPE html>\n<html lang=\"en\"><meta charset=\"utf-8\"><title>Starting</title>\n"         \
     "<meta name=\"viewport\" content=\"width=device-width\">\n"                                    \
     "<meta name=\"color-scheme\" content=\"light dark\">\n"                                        \
     "<body style=\"font-family: system-ui, sans-serif; text-align: center; margin: 30vh 1em\">\n"  \
+    "<script>if (location.href.includes('#')) setTimeout(() => location.reload(), "                \
+    "1000)</script>\n"                                                                             \
     "<h1>Starting&hellip;</h1>\n<p>This page will open by itself when it is ready.</p>\n"
 
 static bool has_method(const struct http_reader *request, const char *method)
@@ -284,18 +288,33 @@ static size_t write_page(const struct http_reader *request, const char *type, co
     return strlen(body);
 }
 
-size_t forwarding_write_failure(const struct http_reader *request, enum cause cause,
-                                bool keeps_client, GString *output)
+static void write_cause(const struct cause_row *row, GString *output)
 {
-    const struct cause_row *row = &cause_rows[cause];
     write_status(output, row->status, reason_of(row->status));
     g_string_append_printf(output, "Proxy-Status: brood; error=%s; details=\"%s\"\r\n", row->error,
                            row->name);
     if (row->status == 429 || row->status == 503) write_header(output, "Retry-After", "1");
-    if (cause == CAUSE_STARTING) {
-        write_header(output, "Refresh", "1");
-        return write_page(request, "text/html; charset=utf-8", WAITING_PAGE, keeps_client, output);
-    }
+}
+
+size_t forwarding_write_waiting_page(const struct http_reader *request, uint64_t position,
+                                     bool keeps_client, GString *output)
+{
+    g_autoptr(GString) page = g_string_new(WAITING_PAGE);
+    if (position > 0)
+        g_string_append_printf(page,
+                               "<p>Many people have arrived at once, so you are waiting for your "
+                               "turn. You are number %" PRIu64 " in the queue.</p>\n",
+                               position);
+    write_cause(&cause_rows[CAUSE_STARTING], output);
+    write_header(output, "Refresh", "1");
+    return write_page(request, "text/html; charset=utf-8", page->str, keeps_client, output);
+}
+
+size_t forwarding_write_failure(const struct http_reader *request, enum cause cause,
+                                bool keeps_client, GString *output)
+{
+    const struct cause_row *row = &cause_rows[cause];
+    write_cause(row, output);
     g_autofree char *text =
         g_strdup_printf("%u %s\n%s\n", row->status, reason_of(row->status), row->text);
     return write_page(request, TEXT_TYPE, text, keeps_client, output);

@@ -41,9 +41,13 @@ void forwarding_write_response(const struct http_reader *request,
                                const struct http_reader *response, bool keeps_client,
                                GString *output);
 /* These write a whole response from the proxy itself, and return the bytes of its body. `request`
- * may be at any stage. The page for CAUSE_STARTING reloads itself. */
+ * may be at any stage. */
 size_t forwarding_write_failure(const struct http_reader *request, enum cause cause,
                                 bool keeps_client, GString *output);
+/* The response for CAUSE_STARTING, which reloads itself. `position` is 0 unless the start waits for
+ * its turn. */
+size_t forwarding_write_waiting_page(const struct http_reader *request, uint64_t position,
+                                     bool keeps_client, GString *output);
 size_t forwarding_write_text(const struct http_reader *request, const char *text, bool keeps_client,
                              GString *output);
 
