@@ -1,5 +1,6 @@
-"""brood proxy: throughput beside nginx, the first request to a worker, and idle WebSockets."""
+"""brood proxy: throughput beside nginx, the first request to a worker, a crowd, idle WebSockets."""
 
+import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -13,7 +14,7 @@ from tests.bench.bench import group, median, memory_kib, report
 from tests.lib.harness import free_port, wait_until
 from tests.lib.programs import Program
 
-WAKES, WEBSOCKETS = 15, 900
+WAKES, WEBSOCKETS, CROWD = 15, 900, 60
 UPGRADE = "Connection: Upgrade\r\nUpgrade: websocket\r\n"
 # Like brood proxy, it logs each request and sets the forwarding headers.
 NGINX = """daemon off; master_process off; pid nginx.pid; events {}
@@ -41,12 +42,18 @@ while True:
     if peers[-1].recv(9999):
         peers[-1].sendall(b"HTTP/1.1 101 OK\\r\\n" + {UPGRADE.encode()} + b"\\r\\n")
 """
+SLOW_START = """
+import os, sys, time
+while time.process_time() < 1:
+    pass
+os.execv(sys.argv[1], sys.argv[1:])
+"""
 
 
 def get(port, name, headers="", status=200):
     """Returns the connection once the response has begun, or None if it is refused."""
     try:
-        connection = socket.create_connection(("127.0.0.1", port), 30)
+        connection = socket.create_connection(("127.0.0.1", port), 120)
     except ConnectionRefusedError:
         return None
     connection.sendall(f"GET / HTTP/1.1\r\nHost: {name}.localhost\r\n{headers}\r\n".encode())
@@ -105,9 +112,26 @@ def measure_websockets(pid, port):
         report("idle_websocket", (memory_kib(pid)[0] - before) / WEBSOCKETS, "KiB")
 
 
+def measure_crowd(port):
+    """Each start needs a second of CPU time."""
+
+    def serve(key):
+        get(port, f"{key}.slow").close()
+        return time.monotonic() - began
+
+    began = time.monotonic()
+    report("single_slow_start", serve("alone"), "s")
+    with concurrent.futures.ThreadPoolExecutor(CROWD) as pool:
+        began = time.monotonic()
+        times = list(pool.map(serve, range(CROWD)))
+    report("first_of_crowd", min(times), "s")
+    report("last_of_crowd", max(times), "s")
+    report("cpu_of_crowd_per_core", CROWD / len(os.sched_getaffinity(0)), "s")
+
+
 @group
 def proxy_figures(bench):
-    """brood proxy beside nginx; a sleeping worker's first request; idle WebSockets."""
+    """brood proxy beside nginx; a sleeping worker's first request; a crowd; idle WebSockets."""
     fixed = os.path.abspath(f"{bench.options.tools}/tests/bench/fixed")
     files = [sys.executable, "-m", "http.server", "-b", "127.0.0.1", "-d", bench.directory()]
     assigned = "${BROOD_PORT_HTTP}"
@@ -119,6 +143,11 @@ def proxy_figures(bench):
             "command": [*files, assigned],
             "count": "on_demand",
             "on_demand": {"idle_ms": 300},
+        },
+        {
+            "name": "slow",
+            "command": [sys.executable, "-Sc", SLOW_START, fixed, assigned, "100"],
+            "count": "on_demand",
         },
     ]
     cluster = bench.cluster(agents=1, lease_ms=10000)
@@ -132,6 +161,7 @@ def proxy_figures(bench):
         measure_websockets(proxy.process.pid, port)
         measure_first_request(cluster, port, files)
         measure_throughput(bench, cluster, port)
+        measure_crowd(port)
     finally:
         proxy.stop()
         cluster.stop()
