@@ -97,7 +97,9 @@ static bool has_ended(const char *name, uint64_t epoch, void *data)
 static void measure(uv_work_t *work)
 {
     struct agent *agent = work->data;
-    agent->measurement.result = machine_resources(resources_measure(agent->options->data_dir));
+    struct resources measured = resources_measure(agent->options->data_dir);
+    measured.memory = resources_measure_memory(agent->measurement.cgroup);
+    agent->measurement.result = machine_resources(measured);
 }
 
 static void on_measured(uv_work_t *work, int status)
@@ -119,6 +121,7 @@ static void begin_measurement(void *data)
 {
     struct agent *agent = data;
     agent->measurement.work.data = agent;
+    agent->measurement.cgroup = g_intern_string(agent->warden.cgroup);
     uv_queue_work(&agent->loop, &agent->measurement.work, measure, on_measured);
 }
 
@@ -654,6 +657,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     agent->usage = usage_open(loop, options->name, agent->manager);
     agent->process_watch =
         process_watch_open(loop, agent->manager, agent->session, agent_report, agent);
+    agent->oom_watch = oom_watch_open(loop, agent->manager, record_exceeded_limit, agent);
     open_checks(agent);
     agent->eviction = eviction_open(loop, agent->manager,
                                     &(struct eviction_hooks){agent, alarm_progress, begin_sleep,
@@ -691,6 +695,7 @@ void agent_close(struct agent *agent)
     exec_sessions_close(agent->execs);
     usage_close(agent->usage);
     process_watch_close(agent->process_watch);
+    oom_watch_close(agent->oom_watch);
     handoffs_close(agent->handoffs); /* first: closing the channels would call it back */
     states_close(agent->states);
     saves_close(agent->saves); /* after all that requests saves */

@@ -16,6 +16,7 @@
 #include "agent/sleep/idle.h"
 #include "agent/start/starts.h"
 #include "agent/status/status_socket.h"
+#include "agent/usage/oom_watch.h"
 #include "agent/usage/process_watch.h"
 #include "lib/model/machine.h"
 
@@ -47,6 +48,7 @@ struct agent {
     struct saves *saves;
     struct usage *usage;
     struct process_watch *process_watch;
+    struct oom_watch *oom_watch;
     struct channels *channels;
     struct states *states;
     struct handoffs *handoffs;
@@ -69,6 +71,7 @@ struct agent {
     struct {
         struct deadline next;
         uv_work_t work;
+        const char *cgroup;             /* for that job; as in `warden` */
         Brood__MachineResources result; /* of that job */
     } measurement;
     char *pid_file;

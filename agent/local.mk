@@ -162,6 +162,7 @@ agent_libagent_a_SOURCES = \
 	agent/start/decide/start_queue.c agent/start/decide/start_queue.h \
 	agent/status/status_socket.c agent/status/status_socket.h \
 	agent/status/decide/local_status.c agent/status/decide/local_status.h \
+	agent/usage/oom_watch.c agent/usage/oom_watch.h \
 	agent/usage/process_watch.c agent/usage/process_watch.h \
 	agent/usage/sampler.c agent/usage/sampler.h \
 	agent/usage/usage.c agent/usage/usage.h \
@@ -174,8 +175,8 @@ agent_libagent_a_SOURCES = \
 	agent/users/decide/user_report.c agent/users/decide/user_report.h
 # A health command starts as its child does.
 agent_libagent_a_SOURCES += agent/helpers/warden/kernel/spawn.c agent/helpers/warden/kernel/process_tag.c agent/helpers/warden/kernel/notify_bind.c
-# The agent reports the memory that the warden leaves to children.
-agent_libagent_a_SOURCES += agent/helpers/warden/kernel/node_memory.c
+# The agent reports the memory that the warden leaves to children, and the kills for lack of it.
+agent_libagent_a_SOURCES += agent/helpers/warden/kernel/node_memory.c agent/helpers/warden/kernel/oom_kills.c
 # So that a program need list only libagent.a among its dependencies.
 EXTRA_agent_libagent_a_DEPENDENCIES = lib/pack/libpack.a
 AGENT_LIBS = agent/libagent.a lib/pack/libpack.a $(HTTPD_LIBS) $(CLIENT_LIBS) $(SECCOMP_LIBS) $(ZSTD_LIBS) $(XXHASH_LIBS)

@@ -25,7 +25,7 @@ static Brood__LiveChild *live_child_new(const struct agent *agent,
     if (user != NULL && user->has_key_number) MESSAGE_SET(child, key_number, user->key_number);
     child->files = saves_describe(agent->saves, view->assignment);
     MESSAGE_SET(child, partition, spec_partition(view->spec));
-    if (view->spec->limits != NULL)
+    if (view->spec->limits != NULL && view->assignment->key == NULL)
         MESSAGE_SET(child, memory_bytes, view->spec->limits->memory_bytes);
     child->has_bound = child->bound = spec_is_bound(view->spec);
     child->has_stopping = child->stopping = view->assignment->want == BROOD__ASSIGNMENT__WANT__DOWN;

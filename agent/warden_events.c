@@ -21,6 +21,8 @@ static void on_hello(const struct warden_hello *message, void *data)
     port_filter_start(agent->port_filter, cgroup);
     usage_start(agent->usage, cgroup);
     process_watch_start(agent->process_watch, cgroup);
+    oom_watch_start(agent->oom_watch, cgroup);
+    eviction_set_cgroup(agent->eviction, cgroup);
     /* A new warden has no lease. Give it the one that was stored when the previous warden died. */
     struct warden_lease *lease = &agent->inherited_lease;
     bool has_stored_lease = store_take_lease(agent->store, lease);
@@ -222,7 +224,7 @@ static void on_not_started(const struct warden_not_started *message, void *data)
     uv_queue_work(&agent->loop, &search->work, search_interpreter, on_searched);
 }
 
-static struct child_exit exit_of(const struct warden_exited *message)
+static struct child_exit exit_of(const struct agent *agent, const struct warden_exited *message)
 {
     return (struct child_exit){
         .known = true,
@@ -232,6 +234,7 @@ static struct child_exit exit_of(const struct warden_exited *message)
         .code = message->code,
         .signal = message->signal,
         .oom = (enum warden_oom)message->oom,
+        .has_outlived_oom = oom_watch_has_outlived(agent->oom_watch, message),
         .sent_signal = message->sent_signal,
         .late = message->late != 0,
         .limit_ms = message->limit_ms,
@@ -245,12 +248,13 @@ static void record_memory_limit(struct agent *agent, const struct warden_exited 
 {
     const Brood__Assignment *assignment =
         manager_assignment(agent->manager, message->identity.name);
-    if (message->oom != WARDEN_OOM_LIMIT || assignment == NULL ||
-        !spec_is_isolated(assignment->spec))
+    if (message->oom == WARDEN_OOM_NONE || oom_watch_has_outlived(agent->oom_watch, message))
         return;
-    Brood__Limits limits = spec_limits(assignment->spec);
-    g_autofree char *text = limits.memory_bytes > 0 ? exit_reason_of_memory_limit(&limits) : NULL;
-    if (text != NULL) exceeded_limits_record(agent->exceeded_limits, message->identity.name, text);
+    if (assignment == NULL || (assignment->key == NULL && !spec_is_isolated(assignment->spec)))
+        return;
+    g_autofree char *text =
+        exit_reason_of_memory_limit(assignment->spec, (enum warden_oom)message->oom);
+    exceeded_limits_record(agent->exceeded_limits, message->identity.name, text);
 }
 
 static void on_exited(const struct warden_exited *message, void *data)
@@ -258,7 +262,7 @@ static void on_exited(const struct warden_exited *message, void *data)
     struct agent *agent = data;
     if (warden_is_cleanup(&message->identity)) return;
     struct manager_event event = event_about(EVENT_EXITED, &message->identity);
-    event.exit = exit_of(message);
+    event.exit = exit_of(agent, message);
     record_memory_limit(agent, message);
     child_checks_drain(agent->checks, &message->identity);
     channels_end(agent->channels, message->identity.name, message->identity.epoch,
@@ -302,7 +306,7 @@ static void on_empty(const struct warden_exited *message, void *data)
     g_autofree char *error_line =
         logs_error_line(agent->logs, message->identity.name, message->identity.epoch,
                         message->identity.incarnation);
-    event.exit = exit_of(message);
+    event.exit = exit_of(agent, message);
     if (event.exit.fenced) renewer_record_fence(session_renewer(agent->session));
     event.exit.error_line = error_line;
     event.exit.cut_off_calls = channels_take_cut_off(agent->channels, message->identity.name);

@@ -8,6 +8,7 @@
 #include "lib/base/resources.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "lib/model/machine.h"
 #include "lib/model/spec/parameters.h"
 
 /* The request that has woken a worker may take this long to reach it. Without this protection, two
@@ -20,8 +21,6 @@
 #define NAME_AGAIN_MS 500
 /* Between two looks at the memory, which also lets stopped workers return theirs. */
 #define MEMORY_REVIEW_MS 250
-/* The memory is short below a tenth of the total, or below this on a large machine. */
-#define MEMORY_RESERVE_BYTES (UINT64_C(512) << 20)
 #define MEMORY_SHARE 16 /* one in this many workers gives way at each look */
 
 /* Of a worker that has had a request. */
@@ -37,7 +36,8 @@ struct eviction {
     GHashTable *named;    /* set of the services whose holders were named before `name_ms` */
     uint64_t name_ms;
     struct use_order *order;
-    bool has_adopted; /* `order` has the workers that an earlier agent started */
+    bool has_adopted;   /* `order` has the workers that an earlier agent started */
+    const char *cgroup; /* of all children, or NULL; interned */
     struct deadline memory_review;
     bool reviews_memory; /* that deadline is set */
 };
@@ -108,14 +108,6 @@ static bool examine(struct last_use *use, void *data)
     return use->only_alarm || use->since_ms + FIRST_REQUEST_MS <= now_ms;
 }
 
-static bool has_memory_limit(const char *name, void *data)
-{
-    const struct eviction *eviction = data;
-    const Brood__Assignment *assignment = manager_assignment(eviction->manager, name);
-    const Brood__ChildSpec *spec = assignment != NULL ? assignment->spec : NULL;
-    return spec != NULL && spec->limits != NULL && spec->limits->memory_bytes > 0;
-}
-
 static struct use_order *complete_order(struct eviction *eviction)
 {
     if (eviction->has_adopted) return eviction->order;
@@ -147,9 +139,8 @@ char *eviction_list_unused(struct eviction *eviction, struct json_text text)
     if (query == NULL) return json_encode_text(&response.base, NULL);
     if (query->is_refusing && query->service != NULL) name_holders(eviction, query->service);
     uint64_t now_ms = clock_boot_ms();
-    struct use_query search = {query->service, MIN(query->count, LIMIT_UNUSED_WORKERS),
-                               now_ms,         examine,
-                               eviction,       query->service == NULL ? has_memory_limit : NULL};
+    struct use_query search = {query->service, MIN(query->count, LIMIT_UNUSED_WORKERS), now_ms,
+                               examine, eviction};
     g_autoptr(GArray) uses = use_order_find(complete_order(eviction), &search);
     Brood__UnusedWorkers__Worker workers[LIMIT_UNUSED_WORKERS], *listed[LIMIT_UNUSED_WORKERS];
     response.workers = listed;
@@ -177,6 +168,11 @@ bool eviction_evict(struct eviction *eviction, const char *name, uint64_t epoch)
 
 /* ------------------------------------------------------------------ memory */
 
+void eviction_set_cgroup(struct eviction *eviction, const char *cgroup)
+{
+    eviction->cgroup = g_intern_string(cgroup);
+}
+
 void eviction_review_memory(struct eviction *eviction)
 {
     if (eviction->reviews_memory) return;
@@ -188,11 +184,11 @@ static void review_memory(void *data)
 {
     struct eviction *eviction = data;
     eviction->reviews_memory = false;
-    struct supply memory = resources_measure_memory();
-    if (memory.free >= MIN(memory.total / 10, MEMORY_RESERVE_BYTES)) return;
+    struct supply memory = resources_measure_memory(eviction->cgroup);
+    if (memory.free >= machine_memory_margin(memory.total)) return;
     struct use_order *order = complete_order(eviction);
-    struct use_query search = {
-        NULL, use_order_count(order) / MEMORY_SHARE + 1, clock_boot_ms(), examine, eviction, NULL};
+    struct use_query search = {NULL, use_order_count(order) / MEMORY_SHARE + 1, clock_boot_ms(),
+                               examine, eviction};
     g_autoptr(GArray) uses = use_order_find(order, &search);
     if (uses->len == 0) return;
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);

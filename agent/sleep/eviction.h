@@ -40,8 +40,10 @@ void eviction_record_request(struct eviction *eviction, const char *name);
 void eviction_protect(struct eviction *eviction, const char *name, uint64_t duration_ms);
 /* The child's assignment has ended. */
 void eviction_forget(struct eviction *eviction, const char *name);
-/* Compares the machine's available memory with its reserve soon, and then for as long as workers
- * give way because of it. Call it when the use of memory may have grown. */
+/* The directory of the cgroup (version 2) that contains all children, or NULL. Copies it. */
+void eviction_set_cgroup(struct eviction *eviction, const char *cgroup);
+/* Compares the memory that is left for children with its margin soon, and then for as long as
+ * workers give way because of it. Call it when the use of memory may have grown. */
 void eviction_review_memory(struct eviction *eviction);
 
 /* Returns the UnusedWorkers for an UnusedQuery, both in JSON, for g_free. An invalid query gets an

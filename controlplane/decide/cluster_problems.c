@@ -284,6 +284,11 @@ static void evaluate_nodes(struct problem_list *list, const struct state *state,
                     "check the disks of the agent's data directory; 'brood node data ls %s' "
                     "lists the children's files",
                     node->name);
+            else if (node->condition == MACHINE(LOW_MEMORY))
+                problem_advise(problem,
+                               "'brood top --node %s --sort memory' shows who uses it; add a node, "
+                               "or lower limits.memory or on_demand.max_running",
+                               node->name);
             else if (node->condition >= MACHINE(UNRELIABLE))
                 problem_advise(problem, "check the agent's log; then run 'brood node uncordon %s'",
                                node->name);

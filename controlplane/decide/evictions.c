@@ -2,15 +2,13 @@
 #include "lib/model/limits.h"
 #include "lib/model/manifest/replica.h"
 #include "raft_fsm/child/worker_demand.h"
-#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/worker_places.h"
 #include <string.h>
 
 /* Nodes list more workers than are needed, because they do not know which ones a rollout keeps. */
 #define SPARE_CANDIDATES 16
-#define REPEAT_MS 10        /* between two requests for the stop of one worker */
-#define EXTRA_MAX 64        /* the workers of one service that are asked beyond the need */
-#define UNPLACED_AT_ONCE 64 /* the workers of one service for which a round frees memory */
+#define REPEAT_MS 10 /* between two requests for the stop of one worker */
+#define EXTRA_MAX 64 /* the workers of one service that are asked beyond the need */
 
 struct candidate {
     char *name, *node;
@@ -194,34 +192,6 @@ static void ask_for_places(const struct state *state, const char *service, uint3
     }
 }
 
-/* The first workers of each service for which no node fits. The caller unrefs the array. */
-static GPtrArray *collect_unplaced(const struct state *state, const GPtrArray *services)
-{
-    GPtrArray *workers = g_ptr_array_new();
-    EACH_POINTER (const char, service, services) {
-        guint end = workers->len + UNPLACED_AT_ONCE;
-        EACH_TREE_KEY (const struct child_record, worker,
-                       service_places(state, service)->unplaced) {
-            if (workers->len == end) break;
-            g_ptr_array_add(workers, (void *)worker);
-        }
-    }
-    return workers;
-}
-
-static void ask_for_memory(const struct state *state, const GPtrArray *unplaced, GArray *queries)
-{
-    if (unplaced->len == 0) return;
-    EACH_NODE (node, state, NULL) {
-        EACH_POINTER (const struct child_record, worker, unplaced) {
-            if (!worker_needs_memory_on(state, worker, node)) continue;
-            struct unused_query query = {node, NULL, LIMIT_UNUSED_WORKERS, false};
-            g_array_append_val(queries, query);
-            break;
-        }
-    }
-}
-
 GArray *evictions_begin(struct evictions *evictions, const struct state *state, uint64_t now_ms)
 {
     GArray *queries = g_array_new(FALSE, FALSE, sizeof(struct unused_query));
@@ -233,8 +203,6 @@ GArray *evictions_begin(struct evictions *evictions, const struct state *state, 
         uint32_t missing = count_missing(evictions, state, service, now_ms);
         if (missing > 0) ask_for_places(state, service, missing, queries);
     }
-    g_autoptr(GPtrArray) unplaced = collect_unplaced(state, services);
-    ask_for_memory(state, unplaced, queries);
     return queries;
 }
 
@@ -263,7 +231,6 @@ struct round {
     uint64_t now_ms;
     GPtrArray *unused; /* child records that may give way, in the order in which they do */
     GPtrArray *chosen;
-    GHashTable *loads; /* as they will be after the stops in progress; see node_loads_new */
 };
 
 static int compare_candidates(const void *a, const void *b)
@@ -314,65 +281,10 @@ static void free_places(struct round *round, const char *service)
     update_search(round->evictions, round->state, service, round->now_ms);
 }
 
-/* The node's load without the workers that are about to be gone. */
-static struct node_load *expected_load(struct round *round, const struct node_record *node)
-{
-    bool is_new = !g_hash_table_contains(round->loads, node);
-    struct node_load *load = node_loads_get(round->loads, round->state, node);
-    if (!is_new) return load;
-    struct node_memory *memory = node_load_memory(round->state, load);
-    memory->assigned -= memory->of_leavers;
-    EACH_HASH_KEY (const char, name, round->evictions->asked) {
-        const struct child_record *worker = state_child(round->state, name);
-        if (strcmp(worker->node, node->name) == 0 && !worker_is_leaving(worker))
-            memory->assigned -= worker->memory_bytes;
-    }
-    return load;
-}
-
-/* The node on which enough memory is freed first if workers give way in their order, or NULL. */
-static struct node_load *find_cheapest_node(struct round *round, const struct fit *fit)
-{
-    /* Node load → the bytes that its candidates so far would free. */
-    g_autoptr(GHashTable) sums = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-    EACH_POINTER (const struct child_record, worker, round->unused) {
-        struct node_load *load = expected_load(round, state_node(round->state, worker->node));
-        if (is_asked(round, worker) || !fit_refusal(fit, load).lacks_memory) continue;
-        if (!g_hash_table_contains(sums, load))
-            g_hash_table_insert(sums, load, g_new0(uint64_t, 1));
-        uint64_t *freed_bytes = g_hash_table_lookup(sums, load);
-        *freed_bytes += worker->memory_bytes;
-        struct node_memory memory = load->memory;
-        memory.assigned -= *freed_bytes;
-        if (fit->memory_bytes <= memory_free_for(memory, fit->stored, fit->memory_bytes))
-            return load;
-    }
-    return NULL;
-}
-
-static void free_memory(struct round *round, const struct child_record *waiting)
-{
-    g_auto(fit_scope) fit = fit_open(round->state, waiting, waiting);
-    const struct node_record *node = fit_find(&fit, NULL, round->loads);
-    struct node_load *load =
-        node != NULL ? expected_load(round, node) : find_cheapest_node(round, &fit);
-    if (load == NULL) return;
-    EACH_POINTER (const struct child_record, worker, round->unused) {
-        if (!fit_refusal(&fit, load).lacks_memory) break;
-        if (strcmp(worker->node, load->node->name) != 0 || worker->memory_bytes == 0 ||
-            is_asked(round, worker))
-            continue;
-        choose(round, worker);
-        load->memory.assigned -= worker->memory_bytes;
-    }
-    fit_plan(&fit, load);
-}
-
 GPtrArray *evictions_choose(struct evictions *evictions, const struct state *state, uint64_t now_ms)
 {
     g_autoptr(GPtrArray) unused = g_ptr_array_new();
-    g_autoptr(GHashTable) loads = node_loads_new();
-    struct round round = {evictions, state, now_ms, unused, g_ptr_array_new(), loads};
+    struct round round = {evictions, state, now_ms, unused, g_ptr_array_new()};
     prune_requests(evictions, state, now_ms);
     prune_searches(evictions, state);
     rank_candidates(&round);
@@ -380,13 +292,5 @@ GPtrArray *evictions_choose(struct evictions *evictions, const struct state *sta
     g_autoptr(GPtrArray) services = state_crowded_services(state);
     EACH_POINTER (const char, service, services)
         free_places(&round, service);
-
-    g_autoptr(GPtrArray) unplaced = collect_unplaced(state, services);
-    if (unplaced->len == 0) return round.chosen;
-    /* fit_find must see the expected load of every node on which a worker may be chosen. */
-    EACH_POINTER (const struct child_record, worker, unused)
-        expected_load(&round, state_node(state, worker->node));
-    EACH_POINTER (const struct child_record, waiting, unplaced)
-        free_memory(&round, waiting);
     return round.chosen;
 }

@@ -1,5 +1,5 @@
 /* evictions.h — chooses the unused workers that give way to others, when a service is at its
- * max_running or nodes lack memory (docs/design/workers.md#the-cache). Pure.
+ * max_running (docs/design/workers.md#the-cache). Pure.
  *
  * Only agents know use, so each round has two steps: the leader asks nodes for their unused
  * workers, and then asks for the stop of those that have been unused longest. Nothing here is
@@ -22,12 +22,12 @@ void evictions_free(struct evictions *evictions);
 /* A question for one node. The pointers are borrowed from the state. */
 struct unused_query {
     const struct node_record *node;
-    const char *service; /* NULL: workers of any service that have a memory limit */
+    const char *service;
     uint32_t count;
     bool is_refusing; /* the service is saturated */
 };
 /* Begins a round. Returns its struct unused_query, which the caller unrefs; none if no worker needs
- * to give way. Cost: O(nodes) for each crowded service and for each worker that lacks memory. */
+ * to give way. Cost: O(nodes) for each crowded service. */
 GArray *evictions_begin(struct evictions *evictions, const struct state *state, uint64_t now_ms);
 /* Copies a node's response, which need not be true or current. */
 void evictions_add_response(struct evictions *evictions, const char *node,

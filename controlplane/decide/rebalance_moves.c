@@ -307,7 +307,7 @@ static bool move_one_child(struct search *search, struct place *place)
         const struct child_record *child = g_ptr_array_index(place->movable, place->next++);
         struct sidecar_load following = state_sidecar_load(search->state, child);
         bool particular = is_particular(child) || following.children > 0 ||
-                          child->spec->rare->memory_bytes + following.memory_bytes > 0;
+                          child_memory_demand(child) + following.memory_bytes > 0;
         if (g_hash_table_contains(search->moved, child->name)) continue;
         if (particular && search->comparisons >= COMPARISONS_MAX) {
             search->result->cut_short = true;

@@ -122,7 +122,7 @@ static const struct candidate *find_nearest_miss(const struct scheduler *schedul
                                                  const struct child_record *child)
 {
     const struct candidate *nearest = NULL;
-    uint64_t needed = child->spec->rare->memory_bytes;
+    uint64_t needed = child_memory_demand(child);
     EACH_ELEMENT (const struct candidate, at, scheduler->candidates)
         if (at->refusal.lacks_memory &&
             (nearest == NULL || memory_free_for(at->load.memory, child, needed) >
@@ -158,9 +158,8 @@ static void explain(const struct scheduler *scheduler, const struct child_record
         if (refusals->first->refusal.subject != NULL)
             g_string_append_printf(text, " '%s'", refusals->first->refusal.subject);
         if (!refusals->first->refusal.lacks_memory) continue;
-        g_autofree char *shortage =
-            memory_shortage_text(find_nearest_miss(scheduler, child)->load.memory, child,
-                                 child->spec->rare->memory_bytes);
+        g_autofree char *shortage = memory_shortage_text(
+            find_nearest_miss(scheduler, child)->load.memory, child, child_memory_demand(child));
         g_string_append_printf(text, ": %s", shortage);
     }
     g_strlcpy(reason, text->str, size);

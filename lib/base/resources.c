@@ -81,12 +81,74 @@ struct resources resources_measure(const char *data_dir)
     return resources;
 }
 
-struct supply resources_measure_memory(void)
+/* The files of the memory controller, in one version of cgroups. */
+struct memory_files {
+    bool is_version2;
+    const char *limit, *throttle, *usage;
+    const char *caches[2]; /* the keys in memory.stat of what the kernel can reclaim */
+};
+
+static void tighten_memory(struct supply *memory, const char *cgroup,
+                           const struct memory_files *files, uint64_t machine_bytes)
 {
+    uint64_t limit = read_number(cgroup, files->limit);
+    uint64_t throttle = files->throttle != NULL ? read_number(cgroup, files->throttle) : 0;
+    if (throttle > 0 && (limit == 0 || throttle < limit)) limit = throttle;
+    if (limit == 0 || limit >= machine_bytes) return;
+    uint64_t used = read_number(cgroup, files->usage);
+    g_autofree char *path = g_build_filename(cgroup, "memory.stat", NULL);
+    g_autofree char *text = small_file_read(path, NULL);
+    for (size_t i = 0; text != NULL && i < G_N_ELEMENTS(files->caches); i++) {
+        uint64_t cache = 0;
+        kernel_text_value(text, files->caches[i], &cache);
+        used -= MIN(used, cache);
+    }
+    tighten(memory, limit, used);
+}
+
+/* The hierarchy that has the memory controller, and the caller's place in it. */
+struct memory_hierarchy {
+    const struct memory_files *files;
+    char own[PATH_MAX];
+    size_t mount_size; /* 0: there is none */
+};
+
+/* Only once, because a machine may have thousands of mounts. */
+static void *find_memory_hierarchy(void *data)
+{
+    static const struct memory_files version1 = {
+        .limit = "memory.limit_in_bytes",
+        .usage = "memory.usage_in_bytes",
+        .caches = {"total_active_file", "total_inactive_file"}};
+    static const struct memory_files version2 = {.limit = "memory.max",
+                                                 .throttle = "memory.high",
+                                                 .usage = "memory.current",
+                                                 .caches = {"active_file", "inactive_file"},
+                                                 .is_version2 = true};
+    struct memory_hierarchy *found = data;
+    found->mount_size = own_cgroup_find("memory", found->own);
+    found->files = found->mount_size > 0 ? &version1 : &version2;
+    if (found->mount_size == 0) found->mount_size = own_cgroup_find(NULL, found->own);
+    return found;
+}
+
+struct supply resources_measure_memory(const char *cgroup)
+{
+    static GOnce once = G_ONCE_INIT;
+    static struct memory_hierarchy found;
+    const struct memory_hierarchy *hierarchy = g_once(&once, find_memory_hierarchy, &found);
     struct supply memory;
     if (!proc_read_memory("MemTotal:", &memory.total) ||
         !proc_read_memory("MemAvailable:", &memory.free))
         return (struct supply){0};
+    if (hierarchy->mount_size == 0) return memory;
+    uint64_t machine_bytes = memory.total;
+    if (cgroup == NULL || !hierarchy->files->is_version2) cgroup = hierarchy->own;
+    g_autofree char *path = g_strconcat(cgroup, "/", NULL);
+    for (char *end; (end = strrchr(path + hierarchy->mount_size, '/')) != NULL;) {
+        *end = '\0';
+        tighten_memory(&memory, path, hierarchy->files, machine_bytes);
+    }
     return memory;
 }
 

@@ -13,15 +13,17 @@ struct supply {
 
 struct resources {
     struct supply bytes, inodes, pids;
-    bool read_only; /* or the file system has failed */
+    struct supply memory; /* not set by resources_measure */
+    bool read_only;       /* or the file system has failed */
 };
 
 /* Measures the file system of a server's or an agent's data directory, and the calling process's
  * tightest limit on pids. */
 struct resources resources_measure(const char *data_dir);
-/* The machine's memory, of which the part is free that it can provide without swapping. Does not
- * block. */
-struct supply resources_measure_memory(void);
+/* The memory that processes in `cgroup` can get without swapping: that of the machine, or of the
+ * cgroup or one above it, whichever has least left. `cgroup` is a directory of version 2, or NULL
+ * for the caller's own. Reads only the kernel's counters, and so does not block. */
+struct supply resources_measure_memory(const char *cgroup);
 
 /* The processor time that the children of process `parent` can use together, in thousandths of a
  * core. `cgroup` is the directory that has their cgroups of version 2, or NULL. Does not block. */

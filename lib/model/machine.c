@@ -5,6 +5,7 @@
 #define ENOUGH_BYTES (UINT64_C(64) << 20)
 #define ENOUGH_INODES 1000
 #define ENOUGH_PIDS 100
+#define ENOUGH_MEMORY_BYTES (UINT64_C(512) << 20)
 
 Brood__MachineResources machine_resources(struct resources measured)
 {
@@ -15,6 +16,8 @@ Brood__MachineResources machine_resources(struct resources measured)
     MESSAGE_SET(&message, total_inodes, measured.inodes.total);
     MESSAGE_SET(&message, free_pids, measured.pids.free);
     MESSAGE_SET(&message, total_pids, measured.pids.total);
+    MESSAGE_SET(&message, free_memory_bytes, measured.memory.free);
+    MESSAGE_SET(&message, total_memory_bytes, measured.memory.total);
     MESSAGE_SET(&message, read_only, measured.read_only);
     return message;
 }
@@ -22,6 +25,18 @@ Brood__MachineResources machine_resources(struct resources measured)
 static bool is_low(uint64_t left, uint64_t total, uint64_t enough, bool was_low)
 {
     return left < MIN(enough, total / 10) * (was_low ? 3 : 2) / 2;
+}
+
+uint64_t machine_memory_margin(uint64_t total_bytes)
+{
+    return MIN(ENOUGH_MEMORY_BYTES, total_bytes / 10);
+}
+
+/* This begins above the margin, so that new keys go to other nodes before any has to give way. */
+static bool is_memory_low(const Brood__MachineResources *has, bool was_low)
+{
+    uint64_t margin = machine_memory_margin(has->total_memory_bytes);
+    return has->free_memory_bytes < margin * (was_low ? 4 : 3) / 2;
 }
 
 Brood__Machine__Condition machine_condition(const Brood__MachineResources *resources,
@@ -35,6 +50,7 @@ Brood__Machine__Condition machine_condition(const Brood__MachineResources *resou
         return MACHINE(LOW_INODES);
     if (is_low(has->free_pids, has->total_pids, ENOUGH_PIDS, before == MACHINE(LOW_PIDS)))
         return MACHINE(LOW_PIDS);
+    if (is_memory_low(has, before == MACHINE(LOW_MEMORY))) return MACHINE(LOW_MEMORY);
     return MACHINE(NONE);
 }
 
@@ -52,6 +68,7 @@ const char *machine_describe(Brood__Machine__Condition condition)
     case MACHINE(LOW_SPACE): return "its disk is almost out of space";
     case MACHINE(LOW_INODES): return "its disk is almost out of inodes";
     case MACHINE(LOW_PIDS): return "it has almost reached its limit on processes or on open files";
+    case MACHINE(LOW_MEMORY): return "it is almost out of memory";
     case MACHINE(UNRELIABLE): return "it was lost repeatedly, or while its agent was connected";
     case MACHINE(CHILDREN_FAIL): return "several children failed there, but run on other nodes";
     default: return "";

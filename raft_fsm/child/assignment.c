@@ -529,7 +529,7 @@ void child_begin_assignment(struct state *state, struct child_record *next, cons
     next->epoch = epoch;
     next->wanted_index = state->index;
     next->assigned_generation = next->generation;
-    next->memory_bytes = next->spec->rare->memory_bytes;
+    next->memory_bytes = child_memory_demand(next);
     next->held = next->spec->partition == BROOD__PARTITION_POLICY__HOLD;
     child_record_secrets(state, next);
     next->incarnation = 0;

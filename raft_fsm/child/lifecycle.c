@@ -13,6 +13,7 @@
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
+#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/rollouts_internal.h"
 #include "raft_fsm/store/runs.h"
@@ -69,7 +70,7 @@ void child_store(struct state *state, struct child_record *next, const char *typ
 
 void child_book_node(struct child_record *next, const struct node_record *node)
 {
-    if (node != NULL && (next->spec->rare->memory_bytes > 0 || next->spec->apart))
+    if (node != NULL && (child_memory_demand(next) > 0 || next->spec->apart))
         string_set(&next->rare->booked_node, node->name);
 }
 

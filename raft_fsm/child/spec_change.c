@@ -120,6 +120,7 @@ static GHashTable *apart_nodes(struct puts *puts, const struct put *put)
 
 static uint64_t memory_needed(const struct put *put)
 {
+    if (put->old != NULL && put->old->is_worker) return 0;
     return put->spec->limits != NULL ? put->spec->limits->memory_bytes : 0;
 }
 

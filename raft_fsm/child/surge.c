@@ -135,7 +135,7 @@ void surge_start(struct state *state, const struct child_record *child, enum sur
     const struct node_record *node = find_capacity(state, child, child->spec, purpose);
     g_assert(node != NULL);
     surge_create(state, child, NULL);
-    if (child->spec->rare->memory_bytes == 0 && !child->spec->apart) return;
+    if (child_memory_demand(child) == 0 && !child->spec->apart) return;
     struct child_record *next = child_copy(surge_counterpart(state, child));
     child_book_node(next, node);
     /* Otherwise the two could exchange their nodes, so the scheduler is free to choose. */

@@ -19,9 +19,9 @@
 
 /* A key that failed the last time is failing from the moment it wakes. In a service that is always
  * full, it could never recover without one undisturbed attempt. */
-static bool has_had_attempt(const struct state *state, const struct child_record *worker)
+static bool has_had_attempt(const struct child_record *worker)
 {
-    if (child_is_unplaced(worker)) return !worker_awaits_memory(state, worker);
+    if (child_is_unplaced(worker)) return true;
     if (worker->epoch < worker->rare->woken_index) return false;
     bool is_starting = child_drift(worker) == DRIFT_STARTING || worker->assigned->awaits_admission;
     return !is_starting || worker->rare->streak > 0;
@@ -34,7 +34,7 @@ static const struct child_record *find_failing(const struct state *state,
     const struct child_record *found = NULL;
     EACH_TREE_KEY (const struct child_record, worker, table->places.failing) {
         if (!worker_is_failing(worker, now_ms) || worker->since_ms + FAILURE_SHOWN_MS > now_ms ||
-            !worker_may_be_displaced(state, worker) || !has_had_attempt(state, worker))
+            !worker_may_be_displaced(state, worker) || !has_had_attempt(worker))
             continue;
         if (worker->node == NULL) return worker;
         if (found == NULL) found = worker;

@@ -120,17 +120,14 @@ static const struct child_record *find_with_overdue_call(GTree *workers, uint64_
 static const struct child_record *find_stuck(const struct key_table *table, uint64_t steady_ms,
                                              uint64_t date_ms)
 {
-    const struct child_record *worker = find_with_overdue_call(table->places.unplaced, date_ms);
-    if (worker != NULL || table->head->admitted_ms + AWAITED_ROOM_MS > steady_ms) return worker;
+    if (table->head->admitted_ms + AWAITED_ROOM_MS > steady_ms) return NULL;
     return find_with_overdue_call(table->places.awaited, date_ms);
 }
 
 static void refuse_calls(struct state *state, const struct child_record *worker)
 {
     g_autofree char *name = g_strdup(worker->name);
-    g_autofree char *cause = worker->rare->awaits_place
-                                 ? service_explain_saturation(state, worker->spec->service)
-                                 : g_strdup(worker->reason);
+    g_autofree char *cause = service_explain_saturation(state, worker->spec->service);
     struct fault why;
     fault_set(&why, FAULT_THROTTLED, "", "'%s' could not start for %d s: %s", name,
               AWAITED_ROOM_MS / 1000, cause);

@@ -2,6 +2,7 @@
 #include "lib/model/limits.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads.h"
@@ -130,7 +131,7 @@ struct sidecar_load state_sidecar_load(const struct state *state, const struct c
         bool is_there = child->node != NULL && g_strcmp0(sidecar->node, child->node) == 0;
         following.children += is_there;
         if (strcmp(sidecar->spec->application, child->spec->application) == 0) {
-            following.memory_bytes += sidecar->spec->rare->memory_bytes;
+            following.memory_bytes += child_memory_demand(sidecar);
             following.has_bound = following.has_bound || (is_there && sidecar->spec->bound);
         }
         EACH_CHILD (indirect, walk_sidecars(state->sidecars, sidecar->name))

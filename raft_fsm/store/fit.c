@@ -41,7 +41,7 @@ struct fit fit_open(const struct state *state, const struct child_record *stored
                     const struct child_record *child)
 {
     struct fit fit = {state, stored, child, .children = 1,
-                      .memory_bytes = child->spec->rare->memory_bytes};
+                      .memory_bytes = child_memory_demand(child)};
     if (child->spec->constrained) fit.rules = spec_unpack(child->spec);
     if (child->spec->apart) fit.apart = state_apart_nodes(state, child->name, fit.rules);
     fit.claims = claims_survey(state, child, stored->rare->data);

@@ -2,11 +2,15 @@
 #include "lib/base/size_text.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/state_internal.h"
-#include "raft_fsm/store/worker_places.h"
+
+uint64_t child_memory_demand(const struct child_record *child)
+{
+    return child->is_worker ? 0 : child->spec->rare->memory_bytes;
+}
 
 bool child_keeps_memory(const struct child_record *child)
 {
-    return child_wants_to_run(child) || (child_binding(child) != NULL && !child->is_worker &&
+    return child_wants_to_run(child) || (child_binding(child) != NULL &&
                                          child->spec->restart != BROOD__RESTART_POLICY__TEMPORARY &&
                                          child->state != BROOD__CHILD_STATE__COMPLETED);
 }
@@ -25,10 +29,10 @@ const char *child_reserved_node(const struct child_record *child)
 
 uint64_t child_reserved_bytes(const struct child_record *child)
 {
-    uint64_t kept = MIN(child->memory_bytes, child->spec->rare->memory_bytes);
+    uint64_t kept = MIN(child->memory_bytes, child_memory_demand(child));
     if (child->rare->booked_node == NULL) return kept;
     bool stays = g_strcmp0(child->rare->booked_node, child->node) == 0;
-    return child->spec->rare->memory_bytes - (stays ? kept : 0);
+    return child_memory_demand(child) - (stays ? kept : 0);
 }
 
 /* The child's part of the node's sums. Accepts NULL. */
@@ -37,8 +41,6 @@ static struct node_memory share_of(const struct child_record *child, const char 
     struct node_memory share = {0};
     if (child == NULL) return share;
     if (g_strcmp0(child->node, node) == 0) share.assigned = child->memory_bytes;
-    if (child->is_worker) share.of_workers = share.assigned;
-    if (child->is_worker && worker_is_leaving(child)) share.of_leavers = share.assigned;
     if (g_strcmp0(child_reserved_node(child), node) == 0)
         share.reserved = child_reserved_bytes(child);
     return share;
@@ -67,8 +69,6 @@ static void count_on(GHashTable *sums, const char *node, const struct child_reco
     }
     count_bytes(&sum->assigned, share.assigned, one_more);
     count_bytes(&sum->reserved, share.reserved, one_more);
-    count_bytes(&sum->of_workers, share.of_workers, one_more);
-    count_bytes(&sum->of_leavers, share.of_leavers, one_more);
     if (sum->assigned == 0 && sum->reserved == 0) g_hash_table_remove(sums, node);
 }
 
@@ -85,9 +85,7 @@ bool memory_sums_equal(GHashTable *a, GHashTable *b)
     EACH_HASH_KEY (const char, node, a) {
         const struct node_memory *left = g_hash_table_lookup(a, node),
                                  *right = g_hash_table_lookup(b, node);
-        if (right == NULL || left->assigned != right->assigned ||
-            left->reserved != right->reserved || left->of_workers != right->of_workers ||
-            left->of_leavers != right->of_leavers)
+        if (right == NULL || left->assigned != right->assigned || left->reserved != right->reserved)
             return false;
     }
     return g_hash_table_size(a) == g_hash_table_size(b);
@@ -139,7 +137,7 @@ uint64_t memory_free_for(struct node_memory memory, const struct child_record *c
 bool state_memory_fits(const struct state *state, const struct node_record *node,
                        const struct child_record *child)
 {
-    uint64_t needed = child->spec->rare->memory_bytes;
+    uint64_t needed = child_memory_demand(child);
     return needed == 0 || needed <= memory_free_for(state_node_memory(state, node), child, needed);
 }
 

@@ -1,5 +1,5 @@
 /* memory.h — the memory that is committed on each node, and whether a child's limit fits there.
- * Pure. All sizes are bytes. A child without a limit counts as 0, and fits everywhere.
+ * Pure. All sizes are bytes. A key, or a child without a limit, counts as 0 and fits everywhere.
  *
  * A child's limit is `assigned` to its node for as long as the assignment lasts. Between two
  * assignments it is `reserved` on the node where the child is expected, so that a restart, a reboot
@@ -17,11 +17,12 @@
 struct node_memory {
     const struct node_record *node; /* borrowed */
     uint64_t assigned, reserved;
-    uint64_t of_workers, of_leavers; /* parts of `assigned`; see worker_is_leaving */
 };
 /* Strays (era.h) count as assigned. O(1) if the cluster has none. */
 struct node_memory state_node_memory(const struct state *state, const struct node_record *node);
 
+/* What a process with the child's spec takes of its node's capacity. */
+uint64_t child_memory_demand(const struct child_record *child);
 /* Whether the child keeps its reservation between assignments. A bound daemon does so even while it
  * is stopped or has failed, because it can start on no other node. */
 bool child_keeps_memory(const struct child_record *child);

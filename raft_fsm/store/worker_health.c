@@ -83,9 +83,6 @@ static bool has_no_place(const struct state *state, const struct child_record *w
     if (!worker->no_node_fits) return false;
     if (expects_its_node(state, worker) && now_ms < worker->since_ms + OUTCOME_GRACE_MS)
         return false;
-    /* The leader has other workers give way, unless they are in use. */
-    if (now_ms < worker->since_ms + WORKER_STALL_MS && worker_awaits_memory(state, worker))
-        return false;
     /* The record is outdated from the moment that a place appears until the leader assigns it. */
     g_auto(fit_scope) fit = fit_open(state, worker, worker);
     return fit_find(&fit, NULL, NULL) == NULL;

@@ -4,7 +4,6 @@
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
-#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/inboxes_internal.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -45,7 +44,6 @@ void worker_places_init(struct worker_places *places)
                                      .awaited = g_tree_new(compare_arrivals),
                                      .failing = g_tree_new(compare_arrivals),
                                      .unready = g_tree_new(compare_arrivals),
-                                     .unplaced = g_tree_new(compare_arrivals),
                                      .with_alarm = g_tree_new(compare_alarms)};
 }
 
@@ -56,7 +54,6 @@ void worker_places_clear(struct worker_places *places)
     g_tree_unref(places->awaited);
     g_tree_unref(places->failing);
     g_tree_unref(places->unready);
-    g_tree_unref(places->unplaced);
     g_tree_unref(places->with_alarm);
 }
 
@@ -108,8 +105,6 @@ void worker_places_count(struct worker_places *places, const struct child_record
     if (worker->state == BROOD__CHILD_STATE__STARTING ||
         worker->state == BROOD__CHILD_STATE__BACKOFF)
         index_worker(places->unready, worker, one_more);
-    if (worker->no_node_fits && worker->spec->rare->memory_bytes > 0)
-        index_worker(places->unplaced, worker, one_more);
 }
 
 uint32_t worker_places_waiting(const struct worker_places *places)
@@ -134,8 +129,7 @@ bool state_is_awaited(const struct state *state, const char *name)
 void keys_index_crowded(struct state *state, struct key_table *table)
 {
     const struct worker_places *places = &table->places;
-    bool is_crowded = worker_places_waiting(places) > 0 || places->holders > table->max_running ||
-                      g_tree_nnodes(places->unplaced) > 0;
+    bool is_crowded = worker_places_waiting(places) > 0 || places->holders > table->max_running;
     if (is_crowded) g_tree_insert(state->keys->crowded, table->head->workload, table);
     else g_tree_remove(state->keys->crowded, table->head->workload);
 }
@@ -283,30 +277,4 @@ struct pending_alarm service_first_alarm(const struct state *state, const char *
             first = (struct pending_alarm){sleepers[i]->name, due_ms};
     }
     return first;
-}
-
-/* ------------------------------------------------------------------- memory */
-
-static bool needs_memory_on(const struct fit *fit, const struct node_record *node)
-{
-    struct node_load load = state_node_load(fit->state, node);
-    if (!fit_refusal(fit, &load).lacks_memory) return false;
-    load.memory.assigned -= load.memory.of_workers;
-    return fit->memory_bytes <= memory_free_for(load.memory, fit->stored, fit->memory_bytes);
-}
-
-bool worker_needs_memory_on(const struct state *state, const struct child_record *worker,
-                            const struct node_record *node)
-{
-    g_auto(fit_scope) fit = fit_open(state, worker, worker);
-    return needs_memory_on(&fit, node);
-}
-
-bool worker_awaits_memory(const struct state *state, const struct child_record *worker)
-{
-    if (!worker->no_node_fits || worker->spec->rare->memory_bytes == 0) return false;
-    g_auto(fit_scope) fit = fit_open(state, worker, worker);
-    EACH_NODE (node, state, NULL)
-        if (fit_allows(&fit, node) || needs_memory_on(&fit, node)) return true;
-    return false;
 }

@@ -22,7 +22,6 @@ struct worker_places {
     GTree *awaited;            /* the queue of those for which another child waits */
     GTree *failing;            /* holders that are failing, or were so when they were stored */
     GTree *unready;            /* holders that are starting, or waiting to start again */
-    GTree *unplaced;           /* holders with a memory limit, for which no node fits */
     GTree *with_alarm;         /* all that have an alarm, in the order of pending_alarm.at_ms */
     uint32_t holders;
     uint32_t lenders;         /* holders that wait for a reply, or for room in an inbox */
@@ -76,19 +75,12 @@ struct pending_alarm {
 /* The earliest alarm of an on-demand service. Cost: O(log keys). */
 struct pending_alarm service_first_alarm(const struct state *state, const char *service);
 
-/* The names of the services that have a queue, exceed max_running, or have a worker in `unplaced`.
+/* The names of the services that have a queue, or exceed max_running.
  * The caller unrefs the array. Cost: O(result). */
 GPtrArray *state_crowded_services(const struct state *state);
 /* Whether there is such a service. */
 bool state_has_crowded_service(const struct state *state);
 /* The indexes of an on-demand service. */
 const struct worker_places *service_places(const struct state *state, const char *service);
-
-/* Whether the node would fit the worker if the other workers there gave way, and only then. */
-bool worker_needs_memory_on(const struct state *state, const struct child_record *worker,
-                            const struct node_record *node);
-/* Whether no node has fitted the worker, but one does once workers have given way. Cost: O(nodes).
- */
-bool worker_awaits_memory(const struct state *state, const struct child_record *worker);
 
 #endif

@@ -270,7 +270,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
 {
     GPtrArray *found = check_labels(survey, spec->placement);
     const char *target = spec->placement != NULL ? spec->placement->same_node_as : NULL;
-    uint64_t needed = spec->limits != NULL ? spec->limits->memory_bytes : 0;
+    uint64_t needed = spec->limits != NULL && !is_key ? spec->limits->memory_bytes : 0;
     if (needed > 0 && survey_nodes(survey) && needed > survey->most_memory_bytes)
         g_ptr_array_add(found,
                         g_strdup_printf("it needs %s of memory, and no node has more than %s",

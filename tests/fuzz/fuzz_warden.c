@@ -192,9 +192,10 @@ bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_
     g_assert_not_reached();
 }
 
-enum warden_oom limits_find_oom(const struct process *child)
+struct oom_kills limits_count_oom_kills(const struct process *child)
 {
-    return child->limits[WARDEN_MEMORY] != 0 ? WARDEN_OOM_LIMIT : WARDEN_OOM_NONE;
+    if (child->limits[WARDEN_MEMORY] == 0) return (struct oom_kills){WARDEN_OOM_NONE, 0};
+    return (struct oom_kills){WARDEN_OOM_LIMIT, 1};
 }
 
 enum warden_force limits_mechanism(enum warden_resource resource)

@@ -7,6 +7,7 @@
 #include "agent/session/loop_thread.h"
 #include "agent/sleep/cpu_meter.h"
 #include "agent/sleep/wakefulness.h"
+#include "agent/usage/oom_watch.h"
 #include "lib/base/error.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/key_checks.h"
@@ -268,6 +269,30 @@ const char *process_watch_replaced_file(const struct process_watch *watch,
 }
 
 void process_watch_close(struct process_watch *watch)
+{
+    (void)watch;
+}
+
+struct oom_watch *oom_watch_open(uv_loop_t *loop, const struct manager *manager,
+                                 void (*exceeded)(const char *name, const char *text, void *data),
+                                 void *data)
+{
+    (void)loop, (void)manager, (void)exceeded, (void)data;
+    return (struct oom_watch *)&nothing;
+}
+
+void oom_watch_start(struct oom_watch *watch, const char *cgroup)
+{
+    (void)watch, (void)cgroup;
+}
+
+bool oom_watch_has_outlived(const struct oom_watch *watch, const struct warden_exited *exit)
+{
+    (void)watch, (void)exit;
+    return false;
+}
+
+void oom_watch_close(struct oom_watch *watch)
 {
     (void)watch;
 }

@@ -64,8 +64,9 @@ uint32_t resources_measure_millicores(pid_t parent, const char *cgroup)
     return 1000;
 }
 
-struct supply resources_measure_memory(void)
+struct supply resources_measure_memory(const char *cgroup)
 {
+    (void)cgroup;
     return (struct supply){0};
 }
 

@@ -287,10 +287,10 @@ bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_
     abort(); /* only spawn_run calls it */
 }
 
-enum warden_oom limits_find_oom(const struct process *process)
+struct oom_kills limits_count_oom_kills(const struct process *process)
 {
     (void)process;
-    return WARDEN_OOM_NONE;
+    return (struct oom_kills){WARDEN_OOM_NONE, 0};
 }
 
 enum warden_force limits_mechanism(enum warden_resource resource)

@@ -17,6 +17,7 @@
 #include <fcntl.h>
 #include <grp.h>
 #include <linux/capability.h>
+#include <linux/oom.h>
 #include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -114,14 +115,16 @@ static bool set_rlimit(const Brood__StringEntry *entry, bool verbose)
 }
 
 /* `verbose`: log what the node does not allow. */
-static bool set_attributes(const Brood__Process *process, bool verbose,
+static bool set_attributes(const Brood__ChildSpec *spec, bool verbose,
                            struct start_failure *failure)
 {
-    g_autofree char *score = g_strdup_printf("%d", process->oom_score_adjust);
-    if (process->oom_score_adjust != 0) {
-        bool is_set = kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", score);
+    const Brood__Process *process = spec_process(spec);
+    int score = process->oom_score_adjust;
+    if (spec_is_key(spec)) score = MIN(score + WARDEN_KEY_OOM_SCORE, OOM_SCORE_ADJ_MAX);
+    if (score != 0) {
+        bool is_set = spawn_set_oom_score(score);
         if (!is_set && verbose)
-            exec_context_log("cannot set oom_score_adjust to %s: %s", score, g_strerror(errno));
+            exec_context_log("cannot set oom_score_adjust to %d: %s", score, g_strerror(errno));
     }
     EACH_REPEATED (const Brood__StringEntry, entry, process, rlimits)
         if (!set_rlimit(entry, verbose))
@@ -252,7 +255,7 @@ static bool become(const struct exec_context *context, const Brood__ChildSpec *s
         return false;
     if (context->warden >= 0 && setrlimit(RLIMIT_NOFILE, &context->open_files) != 0)
         return exec_context_fail(failure, "cannot set limits.nofile");
-    if (!set_attributes(process, hook == NULL, failure)) return false;
+    if (!set_attributes(spec, hook == NULL, failure)) return false;
     if (privileges != BROOD__PRIVILEGES__FULL && spec_is_isolated(spec)) {
         if (!isolation_limit_files(context, failure)) return false;
     }

@@ -1,7 +1,6 @@
 #include "agent/helpers/runner/limit_watch.h"
 #include "agent/helpers/runner/child_processes.h"
 #include "agent/helpers/runner/disk_limit.h"
-#include "agent/life/decide/exit_reason.h"
 #include "lib/base/clock.h"
 #include "lib/base/proc/kernel_files.h"
 #include "lib/base/proc/kernel_text.h"
@@ -25,7 +24,7 @@ struct limit_watch {
     Brood__Limits limits;
     uint64_t due_ms;        /* for the counters */
     uint64_t active_cpu_us; /* the child's CPU time when it was last found active */
-    struct counter forks, kills;
+    struct counter forks;
     struct disk_limit *disk; /* NULL: there is no such limit */
 };
 
@@ -59,11 +58,8 @@ static bool has_increased(struct counter *counter, const char *file, const char 
     return counter->seen > before;
 }
 
-/* With version 2, running out of memory ends the whole child, and the warden reports that. */
 static char *examine_counters(struct limit_watch *watch)
 {
-    if (has_increased(&watch->kills, "memory.oom_control", "oom_kill"))
-        return exit_reason_of_memory_limit(&watch->limits);
     if (!has_increased(&watch->forks, "pids.events", "max")) return NULL;
     return g_strdup_printf("reached its limit of %u processes and threads (limits.pids)",
                            watch->limits.pids);
@@ -75,9 +71,7 @@ struct limit_watch *limit_watch_open(struct exec_context *context, struct start_
 {
     struct limit_watch watch = {.limits = spec_limits(context->spec),
                                 .due_ms = clock_boot_ms() + ACTIVE_PERIOD_MS,
-                                .forks.cgroup = -1,
-                                .kills.cgroup = -1};
-    if (watch.limits.memory_bytes > 0) watch.kills.cgroup = open_cgroup1(context, "memory");
+                                .forks.cgroup = -1};
     if (watch.limits.pids > 0) watch.forks.cgroup = open_cgroup1(context, "pids");
     if (watch.limits.pids > 0 && watch.forks.cgroup == -1 && !context->request->weak)
         watch.forks.cgroup = AT_FDCWD;

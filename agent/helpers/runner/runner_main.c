@@ -12,6 +12,7 @@
 #include "agent/helpers/runner/descendants.h"
 #include "agent/helpers/runner/runner.h"
 #include "agent/helpers/runner/state_marks.h"
+#include "agent/helpers/warden/kernel/spawn.h"
 #include "agent/launch/decide/runner_program.h"
 #include "agent/life/decide/exit_reason.h"
 #include "lib/base/clock.h"
@@ -616,6 +617,8 @@ int main(void)
     const Brood__RunnerRequest *request = read_request();
     if (request == NULL)
         exit_with_error(EXIT_FAILURE, "this program must be started by the brood agent");
+    /* Only the key's own processes get its score back, so the kernel kills all of them first. */
+    if (spec_is_key(request->spec)) spawn_set_oom_score(0);
     if (!runner_open(&runner, request))
         exit_with_errno(EXIT_FAILURE, "set up signal handling and output pipes");
     if (request->attached) exit_as(attached_run(&runner));

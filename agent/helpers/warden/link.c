@@ -140,6 +140,7 @@ static bool send_exited(const struct process *process, enum warden_message_kind 
         .stopped = process->stopping,
         .ended_ms = process->end->ended_ms,
         .oom = process->end->oom,
+        .oom_kills = process->end->oom_kills,
         .late = process->end->late,
         .limit_ms =
             process->end->late ? (int64_t)(process->end->kill_ms - process->end->stop_ms) : 0,

@@ -31,6 +31,7 @@ WARDEN_SOURCES = $(PROC_SOURCES) lib/base/log/log_format.c lib/base/log/trace.c 
 	agent/helpers/warden/kernel/memory_lock.c agent/helpers/warden/kernel/memory_lock.h \
 	agent/helpers/warden/kernel/node_memory.c agent/helpers/warden/kernel/node_memory.h \
 	agent/helpers/warden/kernel/notify_bind.c agent/helpers/warden/kernel/notify_bind.h \
+	agent/helpers/warden/kernel/oom_kills.c agent/helpers/warden/kernel/oom_kills.h \
 	agent/helpers/warden/kernel/process_tag.c agent/helpers/warden/kernel/process_tag.h \
 	agent/helpers/warden/kernel/spawn.c agent/helpers/warden/kernel/spawn.h
 brood_warden_LDFLAGS = $(AM_LDFLAGS) $(STATIC_LDFLAGS)

@@ -191,10 +191,12 @@ bool process_on_end(pid_t pid, int code, int signal)
     process->end->signal = signal;
     process->end->ended_ms = clock_boot_ms();
     process_enter(process, PROCESS_EXITED);
-    process->end->oom = (uint8_t)limits_find_oom(process);
+    struct oom_kills kills = limits_count_oom_kills(process);
+    process->end->oom = (uint8_t)kills.cause;
+    process->end->oom_kills = kills.count;
     if (process->failed_step == 0) {
         log_about(LOG_LEVEL_INFO, &process->identity, "%s%s%s", exit_text(code, signal, NULL).text,
-                  process->end->oom != WARDEN_OOM_NONE ? " (out of memory)" : "",
+                  process->end->oom != WARDEN_OOM_NONE ? " (after an OOM kill)" : "",
                   process->fenced ? " (lease expired)" : "");
     }
     settle(process);

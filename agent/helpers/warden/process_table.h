@@ -43,6 +43,7 @@ struct process_end {
     uint32_t leftover_count;
     bool late;
     uint8_t oom;
+    uint16_t oom_kills;
     char leftover_names[WARDEN_LEFTOVER_SIZE];
 };
 

@@ -159,6 +159,9 @@ enum warden_force {
     WARDEN_CGROUP1,   /* by a cgroup in that controller's own hierarchy */
     WARDEN_NO_FORCE,  /* not enforced on this machine */
 };
+/* The oom_score_adj of a key's processes. Keys reserve no memory, so when a node runs out, the
+ * kernel should choose among them, and not among the children that have reserved theirs. */
+#define WARDEN_KEY_OOM_SCORE 500
 /* Whether the kernel killed a process of the child because there was no memory. */
 enum warden_oom {
     WARDEN_OOM_NONE,
@@ -367,7 +370,8 @@ struct warden_exited {
     uint32_t fenced;  /* 1: stopped or killed because the lease ended */
     uint32_t stopped; /* 1: a WARDEN_STOP had been received */
     uint64_t ended_ms;
-    uint32_t oom;     /* enum warden_oom, of any process of it */
+    uint16_t oom;       /* enum warden_oom, of any process of it */
+    uint16_t oom_kills; /* how many processes that were; wraps around */
     uint32_t late;    /* 1: it did not exit within `limit_ms` of the stop signal, and was killed */
     int64_t limit_ms; /* including later changes of the limit */
     int32_t sent_signal;     /* the stop signal that was sent, or 0 */

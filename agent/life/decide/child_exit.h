@@ -18,6 +18,7 @@ struct child_exit {
     int code;                 /* of exit(); -1 when a signal ended it */
     int signal;               /* that ended it, or 0 */
     enum warden_oom oom;      /* was any of its processes killed for lack of memory? */
+    bool has_outlived_oom;    /* it was seen running after the last of those kills */
     const char *error_line;   /* of its stderr, borrowed; NULL: none */
     const char *taken_port;   /* after a short run: who holds its port; borrowed, or NULL */
     const char *denied_calls; /* the names of system calls; borrowed, or NULL */
@@ -28,6 +29,9 @@ struct child_exit {
     const char *leftover_names; /* their names; if late, of those killed. Borrowed */
 };
 
+/* Whether the kernel has killed the process itself for lack of memory, or the program of a shell.
+ */
+bool child_exit_is_oom_kill(const struct child_exit *exit);
 /* Whether the main process of a job has succeeded, but its subprocesses had to be stopped. */
 bool child_exit_is_unfinished(const Brood__ChildSpec *spec, const struct child_exit *exit);
 /* Does the spec count this exit as a success? */

@@ -7,8 +7,6 @@
 #include <signal.h>
 #include <string.h>
 
-#define CODE_OF_SIGKILL 137 /* how a shell exits when its program got SIGKILL */
-
 static char *size_text(uint64_t bytes)
 {
     static const char *const units[] = {"bytes", "KiB", "MiB", "GiB", "TiB"};
@@ -20,9 +18,12 @@ static char *size_text(uint64_t bytes)
     return g_strdup_printf("%" G_GUINT64_FORMAT " %s", bytes, units[unit]);
 }
 
-char *exit_reason_of_memory_limit(const Brood__Limits *limits)
+char *exit_reason_of_memory_limit(const Brood__ChildSpec *spec, enum warden_oom oom)
 {
-    g_autofree char *limit = size_text(limits->memory_bytes);
+    uint64_t limit_bytes = spec_limits(spec).memory_bytes;
+    if (oom != WARDEN_OOM_LIMIT || limit_bytes == 0)
+        return g_strdup("lost a process, because its node ran out of memory");
+    g_autofree char *limit = size_text(limit_bytes);
     return g_strdup_printf("reached its memory limit of %s (limits.memory)", limit);
 }
 
@@ -69,8 +70,7 @@ char *exit_reason(const Brood__ChildSpec *spec, const struct child_exit *exit,
         *failure = BROOD__CHILD_STATUS__FAILURE__FENCED;
         return g_strdup("the node's lease expired");
     }
-    bool was_killed = exit->signal == SIGKILL || exit->code == CODE_OF_SIGKILL;
-    if (exit->oom != WARDEN_OOM_NONE && was_killed) {
+    if (child_exit_is_oom_kill(exit)) {
         *failure = BROOD__CHILD_STATUS__FAILURE__OUT_OF_MEMORY;
         return out_of_memory(spec, exit->oom);
     }
@@ -110,7 +110,7 @@ bool stop_has_failed(const Brood__ChildSpec *spec, const struct child_exit *exit
     if (child_exit_is_success(spec, exit) || child_exit_is_unfinished(spec, exit)) return false;
     /* Shells and the JVM exit with 128 plus the number of the signal. */
     int signal = exit->signal != 0 ? exit->signal : exit->code - 128;
-    if (signal == SIGKILL && exit->oom != WARDEN_OOM_NONE) return true;
+    if (child_exit_is_oom_kill(exit)) return true;
     return is_own_doing(signal) && signal != signal_from_name(spec->stop_signal);
 }
 

@@ -21,6 +21,6 @@ char *stop_reason_of_cut_off_calls(const struct child_exit *exit, const char *fa
 char *stop_reason_of_background(const struct child_exit *exit);
 
 /* The text of ChildStatus.exceeded_limit after an OOM kill, for g_free. */
-char *exit_reason_of_memory_limit(const Brood__Limits *limits);
+char *exit_reason_of_memory_limit(const Brood__ChildSpec *spec, enum warden_oom oom);
 
 #endif

@@ -387,7 +387,7 @@ void child_record_exit(struct child *child, const struct child_exit *exit, uint6
     last->has_code = exit->signal == 0;
     last->code = exit->code;
     MESSAGE_SET(last, at, wall_ms);
-    MESSAGE_SET(last, oom, exit->oom != WARDEN_OOM_NONE);
+    MESSAGE_SET(last, oom, child_exit_is_oom_kill(exit));
     if (exit->signal != 0) {
         const char *name = signal_to_name(exit->signal);
         last->signal = name != NULL ? g_strdup(name) : g_strdup_printf("%d", exit->signal);

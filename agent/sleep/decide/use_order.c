@@ -121,9 +121,7 @@ static void search_list(struct service *service, enum list list, const struct us
         struct entry *entry = g_tree_node_key(node), position = *entry;
         if (entry->since_ms >= query->now_ms) return;
         struct last_use use = {.name = entry->name};
-        if (query->matches != NULL && !query->matches(entry->name, query->data)) {
-            busy += 1;
-        } else if (!query->examine(&use, query->data)) {
+        if (!query->examine(&use, query->data)) {
             refile(entry, list, query->now_ms);
             busy += 1;
         } else if (list == LIST_ALARMS && !use.only_alarm) {

@@ -27,8 +27,6 @@ struct use_query {
      * not change the order. */
     bool (*examine)(struct last_use *use, void *data);
     void *data;
-    /* NULL, or whether a worker is of interest. The others keep their positions. */
-    bool (*matches)(const char *name, void *data);
 };
 
 struct use_order;

@@ -147,7 +147,6 @@ RULES = {
     "worker_places.awaited": TREE_INDEX,
     "worker_places.failing": TREE_INDEX,
     "worker_places.requested": TREE_INDEX,
-    "worker_places.unplaced": TREE_INDEX,
     "worker_places.with_alarm": TREE_INDEX,
     "worker_places.unready": TREE_INDEX,
     "spec.packed": "BYTES($, it->size);",

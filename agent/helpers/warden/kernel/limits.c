@@ -4,13 +4,11 @@
 #include "agent/helpers/warden/kernel/node_memory.h"
 #include "agent/helpers/warden/warden_log.h"
 #include "lib/base/proc/kernel_files.h"
-#include "lib/base/proc/kernel_text.h"
 #include "lib/model/file_name.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -132,10 +130,7 @@ static bool set_cgroup2(enum warden_resource resource, uint64_t limit, int cgrou
     switch (resource) {
     case WARDEN_MEMORY:
         if (!write_number(cgroup, "memory.max", limit)) return false;
-        /* These may be missing: the kernel then has no swap, or kills one process rather than
-         * all. */
-        kernel_file_write(cgroup, "memory.swap.max", "0");
-        kernel_file_write(cgroup, "memory.oom.group", "1");
+        kernel_file_write(cgroup, "memory.swap.max", "0"); /* missing if the kernel has no swap */
         return true;
     case WARDEN_CPU:
         snprintf(text, sizeof text, "%llu %u", (unsigned long long)limit * (CPU_PERIOD_US / 1000),
@@ -216,47 +211,13 @@ void limits_remove(struct process *process)
 
 /* ---- out of memory */
 
-/* The number after `word` at the start of a line, or 0. */
-static uint64_t number_of(const char *text, const char *word)
+struct oom_kills limits_count_oom_kills(const struct process *process)
 {
-    uint64_t number = 0;
-    kernel_text_value(text, word, &number);
-    return number;
-}
-
-static bool read_cgroup1(const struct process *process, const char *file, char *text, size_t size)
-{
-    char place[PLACE_SIZE];
-    place_of(place, WARDEN_MEMORY, &process->identity, file);
-    return kernel_file_read(AT_FDCWD, place, text, size);
-}
-
-static uint64_t read_number(const struct process *process, const char *file)
-{
-    char text[32];
-    return read_cgroup1(process, file, text, sizeof text) ? strtoull(text, NULL, 10) : 0;
-}
-
-enum warden_oom limits_find_oom(const struct process *process)
-{
-    char text[1024];
-    if (has_cgroup2[WARDEN_MEMORY]) {
-        if (!cgroup_read(process, "/memory.events", text, sizeof text) ||
-            number_of(text, "oom_kill") == 0) {
-            return WARDEN_OOM_NONE;
-        }
-        return number_of(text, "oom") > 0 ? WARDEN_OOM_LIMIT : WARDEN_OOM_MACHINE;
-    }
+    char text[1024], place[PLACE_SIZE];
+    if (has_cgroup2[WARDEN_MEMORY] && cgroup_read(process, "/memory.events", text, sizeof text))
+        return oom_kills_parse_cgroup2(text);
     /* In v1, only a child with a limit has a memory cgroup, and so a count, of its own. */
-    if (process->limits[WARDEN_MEMORY] != WARDEN_CGROUP1 ||
-        !read_cgroup1(process, "/memory.oom_control", text, sizeof text) ||
-        number_of(text, "oom_kill") == 0) {
-        return WARDEN_OOM_NONE;
-    }
-    /* Newer kernels do not update failcnt, so compare the peak usage too. */
-    uint64_t most = read_number(process, "/memory.max_usage_in_bytes");
-    uint64_t limit = read_number(process, "/memory.limit_in_bytes");
-    bool reached = read_number(process, "/memory.failcnt") > 0 ||
-                   read_number(process, "/memory.memsw.failcnt") > 0 || most >= limit - limit / 16;
-    return reached ? WARDEN_OOM_LIMIT : WARDEN_OOM_MACHINE;
+    if (process->limits[WARDEN_MEMORY] != WARDEN_CGROUP1) return (struct oom_kills){0};
+    place_of(place, WARDEN_MEMORY, &process->identity, "");
+    return oom_kills_read_cgroup1(place);
 }

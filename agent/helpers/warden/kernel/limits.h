@@ -3,6 +3,7 @@
 #ifndef BROOD_AGENT_HELPERS_WARDEN_KERNEL_LIMITS_H
 #define BROOD_AGENT_HELPERS_WARDEN_KERNEL_LIMITS_H
 
+#include "agent/helpers/warden/kernel/oom_kills.h"
 #include "agent/helpers/warden/process_table.h"
 #include "agent/helpers/warden/protocol.h"
 
@@ -19,8 +20,8 @@ enum warden_force limits_mechanism(enum warden_resource resource);
 bool limits_prepare(struct process *process, const struct warden_start *start, int cgroup);
 /* In the new process, before it changes its user: puts itself under them. False with errno. */
 bool limits_enter(const struct warden_start *start, const uint8_t limits[WARDEN_RESOURCES]);
-/* Did the OOM killer hit any of its processes? Call it before its cgroups are removed. */
-enum warden_oom limits_find_oom(const struct process *process);
+/* What the OOM killer has done to its processes. Call it before its cgroups are removed. */
+struct oom_kills limits_count_oom_kills(const struct process *process);
 /* Call once all of its processes have exited. */
 void limits_remove(struct process *process);
 

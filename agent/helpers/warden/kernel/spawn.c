@@ -11,6 +11,7 @@
 #include <linux/sched.h>
 #include <sched.h>
 #include <signal.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -66,13 +67,21 @@ pid_t spawn_clone(int cgroup, bool *shared)
 
 /* ---------------------------------------------------------------- attributes */
 
+bool spawn_set_oom_score(int score)
+{
+    char text[16];
+    snprintf(text, sizeof text, "%d", score);
+    return kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", text);
+}
+
 /* Children must not inherit the agent's OOM protection, priority or CPU affinity. Best effort: an
  * unprivileged user cannot undo all of them. */
-static void drop_priorities(void)
+static void drop_priorities(const struct warden_start *start)
 {
     const struct sched_param ordinary = {.sched_priority = 0};
-    cpu_set_t all[8]; /* as many as a kernel can have */
-    kernel_file_write(AT_FDCWD, "/proc/self/oom_score_adj", "0");
+    cpu_set_t all[8];                                        /* as many as a kernel can have */
+    bool is_key = strchr(start->identity.name, '/') != NULL; /* SERVICE/KEY */
+    spawn_set_oom_score(is_key ? WARDEN_KEY_OOM_SCORE : 0);
     sched_setscheduler(0, SCHED_OTHER, &ordinary);
     setpriority(PRIO_PROCESS, 0, 0);
     syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, 0); /* that follows from the nice value */
@@ -123,7 +132,7 @@ static bool become_user(const struct warden_start *start)
 bool spawn_become(const struct warden_start *start, const char *directory, pid_t parent,
                   enum warden_step *step)
 {
-    drop_priorities();
+    drop_priorities(start);
     umask((mode_t)start->umask);
     *step = WARDEN_STEP_LIMITS;
     if (!set_open_files(start)) return false;

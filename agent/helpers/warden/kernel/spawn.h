@@ -39,6 +39,8 @@ pid_t spawn_clone(int cgroup, bool *shared);
 /* Only in the new process: becomes the child, or reports why not and exits. */
 [[noreturn]] void spawn_run(const struct spawn *spawn);
 
+/* Sets the caller's oom_score_adj. False with errno. */
+bool spawn_set_oom_score(int score);
 /* Sets umask, file limit, priorities, user, directory and signal mask, and makes the process die
  * with `parent`. False with errno and the failed `step`. */
 bool spawn_become(const struct warden_start *start, const char *directory, pid_t parent,

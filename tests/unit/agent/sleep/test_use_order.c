@@ -26,7 +26,7 @@ static const char *find(const char *service, unsigned count)
     examined = 0;
     now_ms += 1;
     g_autoptr(GArray) found =
-        use_order_find(order, &(struct use_query){service, count, now_ms, examine, NULL, NULL});
+        use_order_find(order, &(struct use_query){service, count, now_ms, examine, NULL});
     g_autoptr(GString) text = g_string_new(NULL);
     for (guint i = 0; i < found->len; i++)
         g_string_append_printf(text, "%s ", g_array_index(found, struct last_use, i).name);
