@@ -376,10 +376,19 @@ static void open_launch(struct agent *agent)
     agent->cleanups = cleanups_open(&agent->loop, agent->store, agent->logs, &hooks);
 }
 
+static void record_exceeded_limit(const char *name, const char *text, void *data)
+{
+    const struct agent *agent = data;
+    exceeded_limits_record(agent->exceeded_limits, name, text);
+}
+
 static bool open_messages(struct agent *agent, GError **error)
 {
     uv_loop_t *loop = &agent->loop;
-    struct states_hooks hooks = {.data = agent, .feed = agent_feed, .report_child = report_again};
+    struct states_hooks hooks = {.data = agent,
+                                 .feed = agent_feed,
+                                 .report_child = report_again,
+                                 .exceeded_limit = record_exceeded_limit};
     agent->channels = channels_open(loop);
     agent->states =
         states_open(loop, agent->channels, agent->manager, agent->session, agent->saves, &hooks);
@@ -388,12 +397,6 @@ static bool open_messages(struct agent *agent, GError **error)
     agent->outbound = outbound_open(loop, agent->options->name, agent->options->tls, agent->session,
                                     agent->channels, agent->states, error);
     return agent->outbound != NULL;
-}
-
-static void record_exceeded_limit(const char *name, const char *text, void *data)
-{
-    const struct agent *agent = data;
-    exceeded_limits_record(agent->exceeded_limits, name, text);
 }
 
 static void make_room_for_check(const char *name, void *data)

@@ -112,6 +112,7 @@ agent_libagent_a_SOURCES = \
 	agent/messages/decide/mail.c agent/messages/decide/mail.h \
 	agent/messages/decide/open_calls.c agent/messages/decide/open_calls.h \
 	agent/messages/decide/state_writer.c agent/messages/decide/state_writer.h \
+	agent/messages/decide/write_share.c agent/messages/decide/write_share.h \
 	agent/processes/child_network.c agent/processes/child_network.h \
 	agent/processes/port_listener.c agent/processes/port_listener.h \
 	agent/processes/port_owner.c agent/processes/port_owner.h \

@@ -1,4 +1,5 @@
 #include "agent/messages/states.h"
+#include "agent/messages/decide/write_share.h"
 #include "agent/messages/deliveries.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
@@ -27,9 +28,15 @@ struct states {
     GHashTable *entries; /* name → struct entry */
     GQueue unsent;       /* struct entry: those that have a request, the oldest first */
     GPtrArray *requests; /* Brood__StateRequest, of the report in flight */
-    bool has_leader;     /* the last report or registration has succeeded */
-    bool has_dropped;    /* changes, since states_on_leave */
-    GQueue finished;     /* struct commit_wait, to be called back by `timer` */
+    struct {
+        uint64_t began_ms;
+        size_t bytes;
+    } report;                /* that one */
+    uint64_t reported_index; /* of the last report that was applied */
+    uint64_t others_ms;      /* see struct carried_commit */
+    bool has_leader;         /* the last report or registration has succeeded */
+    bool has_dropped;        /* changes, since states_on_leave */
+    GQueue finished;         /* struct commit_wait, to be called back by `timer` */
     struct deadline timer;
 };
 
@@ -41,6 +48,8 @@ struct entry {
     struct state_writer *writer;
     GList unsent; /* its link in states->unsent, if `data` is set */
     bool is_in_flight;
+    size_t sent_bytes; /* of its last request */
+    struct write_share share;
     bool has_handled;                        /* an alarm, or a message from its inbox */
     uint64_t alarm_pause_ms, alarm_retry_ms; /* after errors in the replies to its alarm */
     struct deliveries deliveries;
@@ -379,6 +388,12 @@ static void set_unsent(struct entry *entry, bool is_unsent)
     else g_queue_unlink(&states->unsent, &entry->unsent);
 }
 
+/* Such an entry stays among the unsent ones, because its request must still precede its end. */
+static bool gives_way(const struct entry *entry)
+{
+    return entry->share.resume_ms != 0;
+}
+
 static const char *find_restart(const struct entry *entry, bool *is_failure)
 {
     if (entry->restart_is_requested) return NULL;
@@ -416,6 +431,7 @@ static void follow_writer(struct entry *entry)
         entry->lost_incarnation = entry->incarnation;
     due_ms = MIN(MIN(due_ms, alarm_ms), MIN(report_ms, files_save_due_ms(entry)));
     due_ms = MIN(due_ms, MIN(entry->retry_ms, entry->deliveries_ms));
+    if (gives_way(entry)) due_ms = MIN(due_ms, entry->share.resume_ms);
     bool is_failure;
     bool is_due =
         find_restart(entry, &is_failure) != NULL || (entry->is_end_held && !must_hold_end(entry));
@@ -451,6 +467,10 @@ static void on_timer(void *data)
     const char *reason = find_restart(entry, &is_failure);
     if (reason != NULL) entry->restart_is_requested = true;
     if (clock_boot_ms() >= entry->retry_ms) entry->retry_ms = UINT64_MAX;
+    if (gives_way(entry) && clock_boot_ms() >= entry->share.resume_ms) {
+        entry->share.resume_ms = 0;
+        if (entry->unsent.data != NULL) session_report(entry->states->session, 0);
+    }
     if (clock_boot_ms() >= files_save_due_ms(entry)) begin_files_save(entry);
     if (clock_boot_ms() >= entry->deliveries_ms) {
         struct line_context context = context_of(entry);
@@ -810,7 +830,9 @@ bool states_hold_end(struct states *states, const Brood__ChildStatus *status)
 static bool are_waiting(void *data)
 {
     const struct states *states = data;
-    return states->unsent.length > 0;
+    for (const GList *link = states->unsent.head; link != NULL; link = link->next)
+        if (!gives_way(link->data)) return true;
+    return false;
 }
 
 /* The end of its epoch would fence the write, and a failed hand-off would declare it lost. */
@@ -827,7 +849,7 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
     for (GList *link = states->unsent.head, *next = NULL; link != NULL; link = next) {
         struct entry *entry = link->data;
         next = link->next;
-        if (only_urgent && !must_precede_status(entry)) continue;
+        if (only_urgent ? !must_precede_status(entry) : gives_way(entry)) continue;
         size_t mail_bytes = mail_request_bytes(state_writer_mail(entry->writer));
         if ((*bytes > 0 && *bytes + mail_bytes >= LIMIT_REPORT_BYTES) ||
             states->requests->len == LIMIT_REPORT_CHILDREN)
@@ -837,6 +859,8 @@ static bool add_requests(struct states *states, bool only_urgent, size_t *bytes)
         MESSAGE_SET(request, epoch, entry->epoch);
         size_t packed_bytes = brood__state_request__get_packed_size(request);
         *bytes += MAX(mail_bytes, packed_bytes);
+        entry->sent_bytes = packed_bytes;
+        states->report.bytes += packed_bytes;
         g_ptr_array_add(states->requests, request);
         entry->is_in_flight = true;
         set_unsent(entry, false);
@@ -849,6 +873,8 @@ static bool begin_report(Brood__AgentReport *report, void *data)
 {
     struct states *states = data;
     g_assert(states->requests->len == 0);
+    states->report.began_ms = clock_boot_ms();
+    states->report.bytes = 0;
     size_t bytes = 0;
     bool allows_statuses = add_requests(states, true, &bytes);
     add_requests(states, false, &bytes);
@@ -894,6 +920,34 @@ static void follow_hold(struct entry *entry)
     entry->retry_ms = clock_boot_ms() + entry->full_pause_ms;
 }
 
+/* Others write if the report has a small commit, or if the servers have applied more than this
+ * node's last report and the saves of files that its commits have waited for. */
+static void look_for_other_writers(struct states *states, uint64_t index)
+{
+    uint64_t expected_index = states->reported_index + 1;
+    bool has_small = false;
+    EACH_POINTER (const Brood__StateRequest, request, states->requests) {
+        const struct entry *entry = find_entry(states, request->name, request->epoch);
+        if (entry == NULL) continue;
+        /* A child that alternates between the two sizes must not give way to itself. */
+        has_small |= entry->sent_bytes <= WRITE_SHARE_SMALL_BYTES &&
+                     !write_share_is_in_use(&entry->share, states->report.began_ms);
+        if (entry->changes_save != 0) expected_index += 1;
+    }
+    if (has_small || index > expected_index) states->others_ms = states->report.began_ms;
+    states->reported_index = MAX(index, states->reported_index);
+}
+
+static void charge_commit(struct entry *entry)
+{
+    const struct states *states = entry->states;
+    struct carried_commit commit = {entry->sent_bytes, states->report.bytes,
+                                    states->report.began_ms, clock_boot_ms(), states->others_ms};
+    write_share_charge(&entry->share, &commit);
+    if (gives_way(entry) && write_share_is_exceeded(&entry->share))
+        states->hooks.exceeded_limit(entry->name, WRITE_SHARE_TEXT, states->hooks.data);
+}
+
 static void end_report(const Brood__ReportResponse *response, void *data)
 {
     struct states *states = data;
@@ -903,6 +957,7 @@ static void end_report(const Brood__ReportResponse *response, void *data)
         return;
     }
     states->has_leader = true;
+    look_for_other_writers(states, response->index);
     for (guint i = 0; i < states->requests->len; i++) {
         struct entry *entry = end_flight(states, states->requests->pdata[i]);
         if (entry == NULL) continue;
@@ -911,6 +966,7 @@ static void end_report(const Brood__ReportResponse *response, void *data)
         enum write_outcome outcome =
             state_writer_end_request(entry->writer, response->states[i], &context);
         follow_hold(entry);
+        charge_commit(entry);
         if (outcome > WRITE_PENDING && had_changes && !has_pending_changes(entry))
             states->has_dropped = true;
         if (outcome > WRITE_PENDING && has_request(entry))

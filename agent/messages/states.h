@@ -18,6 +18,8 @@ struct states_hooks {
     /* Called from the loop, never from one of these functions. */
     void (*feed)(const struct manager_event *event, void *data);
     void (*report_child)(const char *name, void *data); /* likewise; see states_hold_end */
+    /* Receives a static text for ChildStatus.exceeded_limit. */
+    void (*exceeded_limit)(const char *name, const char *text, void *data);
 };
 
 struct states;

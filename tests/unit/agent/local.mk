@@ -42,6 +42,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/messages/test_channel.c \
 	tests/unit/agent/messages/test_channel_line.c \
 	tests/unit/agent/messages/test_state_writer.c \
+	tests/unit/agent/messages/test_write_share.c \
 	tests/unit/agent/processes/test_port_owner.c \
 	tests/unit/agent/processes/test_process_owner.c \
 	tests/unit/agent/records/test_store.c \
