@@ -6105,7 +6105,7 @@ components:
       description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
       additionalProperties: false
       properties:
-        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted."}
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted, unless it is a key."}
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
@@ -6328,6 +6328,8 @@ components:
         free_pids: {"type": "integer", "format": "int64", "x-default": 0}
         total_pids: {"type": "integer", "format": "int64", "x-default": 0}
         read_only: {"type": "boolean", "x-default": false, "description": "The file system is read-only, or has failed."}
+        free_memory_bytes: {"type": "integer", "format": "int64", "x-default": 0, "description": "The memory that children can still get without swapping: that of the machine or of their cgroup, whichever has less left."}
+        total_memory_bytes: {"type": "integer", "format": "int64", "x-default": 0}
     ManagedDirectory:
       type: "object"
       description: "Created before each start, for the child's user, like systemd's RuntimeDirectory= etc. and their variables."
@@ -6459,9 +6461,9 @@ components:
         modify_index: {"type": "integer", "format": "int64"}
         weight: {"type": "integer", "format": "int64", "description": "The node's share of the children, relative to other nodes."}
         memory_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The memory that the node has for all its children together; null if its agent has not reported it."}
-        memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes."}
+        memory_committed_bytes: {"type": "integer", "format": "int64", "description": "The sum of the memory limits of the children that are on the node, or are expected to return or to move there. No child is placed that would raise it above memory_bytes. Keys do not count."}
         penalty: {"type": "integer", "format": "int64", "description": "Points for recent failures of children on this node, halved every two minutes."}
-        condition: {"type": "string", "enum": ["none", "read_only", "exits_blocked", "low_space", "low_inodes", "low_pids", "unreliable", "children_fail"], "description": "Why the node is avoided; see reason. With `read_only` or `exits_blocked` it receives no children, and with any other condition only those that fit nowhere else."}
+        condition: {"type": "string", "enum": ["none", "read_only", "exits_blocked", "low_space", "low_inodes", "low_pids", "low_memory", "unreliable", "children_fail"], "description": "Why the node is avoided; see reason. With `read_only` or `exits_blocked` it receives no children, and with any other condition only those that fit nowhere else."}
         resources: {"$ref": "#/components/schemas/StoredMachineResources"}
         drain_deadline_at: {"type": "string", "format": "date-time", "nullable": true, "description": "The deadline of the node's drain, if it has one."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
@@ -6663,7 +6665,7 @@ components:
         supplementary_groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Additional Unix groups, by name or ID."}
         ambient_capabilities: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Ambient capabilities, such as `CAP_NET_BIND_SERVICE`."}
         nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "x-default": 0, "description": "The nice value."}
-        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0, "description": "The adjustment of the OOM score."}
+        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "x-default": 0, "description": "The adjustment of the OOM score. For a key, 500 is added to it."}
         rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1) to `LIMIT` or `SOFT:HARD`: numbers or `infinity`, lowered to what the node allows.", "example": {"core": "0:infinity"}}
     Published:
       type: "object"
@@ -7560,7 +7562,7 @@ components:
       description: "Each limit is enforced by the best mechanism that the node has; see the child's limits_in_force."
       required: ["memory_bytes", "cpu_millis", "pids", "nofile", "disk_bytes", "output_rate_bytes"]
       properties:
-        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted."}
+        memory_bytes: {"type": "integer", "format": "int64", "minimum": 1048576, "maximum": 1125899906842624, "nullable": true, "description": "The memory limit. The child is placed only on a node that has this much memory uncommitted, unless it is a key."}
         cpu_millis: {"type": "integer", "format": "int64", "minimum": 10, "maximum": 1000000, "nullable": true, "description": "The CPU limit, in thousandths of a CPU."}
         pids: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 4194304, "nullable": true, "description": "The maximum number of processes and threads."}
         nofile: {"type": "integer", "format": "int64", "minimum": 16, "maximum": 1073741824, "nullable": true, "description": "The soft and hard limit on open files."}
@@ -7576,7 +7578,7 @@ components:
       type: "object"
       nullable: true
       description: "What a machine has left. Bytes and inodes are those of the data directory's file system. Pids are those of the machine or of the cgroup, whichever has fewer left. A total of 0 means that no limit is known."
-      required: ["free_bytes", "total_bytes", "free_inodes", "total_inodes", "free_pids", "total_pids", "read_only"]
+      required: ["free_bytes", "total_bytes", "free_inodes", "total_inodes", "free_pids", "total_pids", "read_only", "free_memory_bytes", "total_memory_bytes"]
       properties:
         free_bytes: {"type": "integer", "format": "int64"}
         total_bytes: {"type": "integer", "format": "int64"}
@@ -7585,6 +7587,8 @@ components:
         free_pids: {"type": "integer", "format": "int64"}
         total_pids: {"type": "integer", "format": "int64"}
         read_only: {"type": "boolean", "description": "The file system is read-only, or has failed."}
+        free_memory_bytes: {"type": "integer", "format": "int64", "description": "The memory that children can still get without swapping: that of the machine or of their cgroup, whichever has less left."}
+        total_memory_bytes: {"type": "integer", "format": "int64"}
     StoredManagedDirectory:
       type: "object"
       description: "Created before each start, for the child's user, like systemd's RuntimeDirectory= etc. and their variables."
@@ -7644,7 +7648,7 @@ components:
         supplementary_groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Additional Unix groups, by name or ID."}
         ambient_capabilities: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Ambient capabilities, such as `CAP_NET_BIND_SERVICE`."}
         nice: {"type": "integer", "format": "int64", "minimum": -20, "maximum": 19, "description": "The nice value."}
-        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "description": "The adjustment of the OOM score."}
+        oom_score_adjust: {"type": "integer", "format": "int64", "minimum": -1000, "maximum": 1000, "description": "The adjustment of the OOM score. For a key, 500 is added to it."}
         rlimits: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Maps a resource of prlimit(1) to `LIMIT` or `SOFT:HARD`: numbers or `infinity`, lowered to what the node allows."}
     StoredReadyCheck:
       type: "object"

@@ -5,6 +5,7 @@
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/state_internal.h"
@@ -638,7 +639,7 @@ static bool waits_for_memory_or_target(const struct state *state, const struct c
     const struct step *step = state_step(state, child->name);
     bool is_halted = step != NULL && step->change->rollout->head->halt == HALT(NODES_LOST);
     if (!child->no_node_fits ||
-        (child->spec->rare->memory_bytes == 0 && child->spec->rare->follows == NULL &&
+        (child_memory_demand(child) == 0 && child->spec->rare->follows == NULL &&
          !child->spec->has_state && !is_halted))
         return false;
     char reason[256];

@@ -4,6 +4,7 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/secret_store.h"
@@ -400,7 +401,7 @@ static void check_successor(const struct state *state, const Brood__Command *com
         return;
     /* A release may give its spec to a replica that a restart has just stopped. */
     bool keeps_spec = stop->may_be_move || stop->step->action == STEP_ACTION(RESTART);
-    uint64_t needed = keeps_spec ? 0 : child->spec->rare->memory_bytes;
+    uint64_t needed = keeps_spec ? 0 : child_memory_demand(child);
     for (struct node_cursor at = {0}; state_next_node(state, &at);)
         if (at.node->state == BROOD__NODE_STATE__NODE_READY &&
             needed <= at.node->registration->memory_bytes &&

@@ -26,6 +26,26 @@ ip -n lan route add default dev lan1
 ip route add {tenants.PRIVATE_ADDRESS} dev lan0
 systemd-run ip netns exec lan python3 -m http.server 80
 """
+# Like a notebook server: GET /N starts a process that takes N MiB, one at a time.
+NOTEBOOK = """
+import http.server, json, os, signal
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        reader, writer = os.pipe()
+        if (pid := os.fork()) == 0:
+            kept = [b"x" * (1 << 20) for _ in range(int(self.path[1:] or 0))]
+            os.write(writer, b"+")
+            while kept:
+                signal.pause()
+            os._exit(0)
+        os.close(writer)
+        body = json.dumps(pid if os.read(reader, 1) else None).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+http.server.HTTPServer(("127.0.0.1", int(os.environ["BROOD_PORT_HTTP"])), Handler).serve_forever()
+"""
 ROOT = pathlib.Path(__file__).parents[2]
 # Like most programs, it writes a few files when it starts.
 WRITES_AT_START = 'd=$(mktemp -dp .) && head -c 20K /dev/zero >$d/log && exec "$@"'
@@ -128,6 +148,61 @@ def test_a_tenant_exhausts_each_limit_in_turn(cluster):
         await_problem(cluster, words)
         assert serves(cluster, "alice") and serves(cluster, f"new-{limit}")
         cluster.expect_undisturbed(alice)
+
+
+def start_process(cluster, key, mib):
+    """Returns the pid of a new process of the key, or None if that is killed before it has `mib`."""
+    call = f"curl -fsS -H 'Host: {key}--files.apps.test' 127.0.0.1:{PROXY_PORT}/{mib}"
+    return json.loads(cluster.guest.run(call))
+
+
+def oom_score(cluster, pid):
+    """Fails if the process has ended."""
+    return int(
+        cluster.guest.run(f"grep -q ^VmRSS /proc/{pid}/status && cat /proc/{pid}/oom_score_adj")
+    )
+
+
+def deploy_notebooks(cluster, limit_bytes, **fields):
+    command = ["/usr/bin/python3", "-Sc", NOTEBOOK]
+    limits = {"memory_bytes": limit_bytes}
+    go_public(cluster, tenants.FILE_SERVER | {"command": command, "limits": limits} | fields)
+
+
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("fields", [{}, {"isolation": False}], ids=["default", "off"])
+def test_at_the_memory_limit_only_the_greedy_process_ends(cluster, fields):
+    deploy_notebooks(cluster, 96 << 20, **fields)
+    alice, mallory = cluster.child("files/alice"), cluster.child("files/mallory")
+    assert "memory:cgroup2" in mallory["limits_in_force"]
+    kernel = start_process(cluster, "mallory", 4)
+    if not fields:
+        shell(cluster, "mallory", "head -c 32M /dev/zero >/tmp/kept")  # which no kill frees
+        runner = cluster.guest.run(f"awk '/^PPid/ {{ print $2 }}' /proc/{mallory['pid']}/status")
+        assert oom_score(cluster, runner) == 0
+
+    assert start_process(cluster, "mallory", 200) is None
+    await_problem(cluster, "memory limit of 96 MiB")
+    assert oom_score(cluster, kernel) == 500 and serves(cluster, "mallory")
+    cluster.expect_undisturbed(mallory)
+    cluster.expect_undisturbed(alice)
+
+    cluster.guest.run(f"kill -9 {mallory['pid']}")
+    ended = cluster.wait("the exit is known", lambda: cluster.child("files/mallory")["last_exit"])
+    assert (ended["signal"], ended["oom"]) == ("SIGKILL", False)
+
+
+@pytest.mark.timeout(1800)
+def test_a_key_whose_limit_exceeds_the_node_loses_only_its_largest_process(cluster):
+    # With idle 0, no key gives way while the memory is short.
+    deploy_notebooks(cluster, 8 << 30, on_demand={"idle_ms": 0})
+    alice, mallory = cluster.child("files/alice"), cluster.child("files/mallory")
+    assert start_process(cluster, "mallory", 2000) is None
+    await_problem(cluster, "its node ran out of memory")
+    cluster.expect_undisturbed(mallory)
+    cluster.expect_undisturbed(alice)
+    node = cluster.node(mallory["node"])
+    assert node["resources"]["total_memory_bytes"] == node["memory_bytes"], "the children's cgroup"
 
 
 @pytest.mark.timeout(1800)

@@ -180,6 +180,10 @@ START_TEST(a_resource_is_low_below_a_threshold_and_recovers_above_a_higher_one)
         {{.bytes = {150, 1000}}, MACHINE(LOW_SPACE), MACHINE(NONE)},
         {{.inodes = {999, 1000000}}, MACHINE(NONE), MACHINE(LOW_INODES)},
         {{.pids = {99, 32768}}, MACHINE(NONE), MACHINE(LOW_PIDS)},
+        {{.memory = {149, 1000}}, MACHINE(NONE), MACHINE(LOW_MEMORY)},
+        {{.memory = {150, 1000}}, MACHINE(NONE), MACHINE(NONE)},
+        {{.memory = {199, 1000}}, MACHINE(LOW_MEMORY), MACHINE(LOW_MEMORY)},
+        {{.memory = {1 << 30, UINT64_MAX}}, MACHINE(LOW_MEMORY), MACHINE(NONE)},
     };
     for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
         Brood__MachineResources resources = machine_resources(cases[i].measured);

@@ -3,7 +3,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/commands/key_timers.h"
-#include "raft_fsm/store/memory.h"
+#include "raft_fsm/store/fit.h"
 #include "raft_fsm/store/worker_health.h"
 #include "raft_fsm/store/worker_places.h"
 #include "tests/unit/raft_fsm/service_rig.h"
@@ -468,32 +468,15 @@ START_TEST(a_node_cannot_offer_the_worker_of_another)
 }
 END_TEST
 
-START_TEST(workers_give_way_for_memory_once_for_each_that_waits)
+START_TEST(the_memory_limit_of_a_key_reserves_nothing)
 {
-    deploy(web_with(1, WITH_MEMORY(1073741824)));
-    for (const char *key = "abcd"; *key != '\0'; key++)
-        run_on(*key, *key < 'c' ? "n1" : "n2");
-    for (const char *key = "xy"; *key != '\0'; key++) {
-        DO(request(*key));
-        DO(assign(state, name_of(*key), NULL));
-        ck_assert(worker_awaits_memory(state, worker(*key)));
-    }
-    ck_assert_str_eq(choose_among("dacb", 0), "da");
-    ck_assert_str_eq(choose_among("cb", 0), "");
-    DO(child_request(name_of('a'), BROOD__CHILD_REQUEST__KIND__STOP, NULL));
+    deploy(web_with(1, WITH_MEMORY(4294967296))); /* twice that of a node */
+    run_on('a', "n1");
+    run_on('b', "n1");
+    DO(request('c'));
+    ck_assert(child_fits_healthy_node(state, worker('c')));
     struct node_memory memory = state_node_memory(state, state_node(state, "n1"));
-    ck_assert_uint_eq(memory.of_workers, 2 * GIB);
-    ck_assert_uint_eq(memory.of_leavers, GIB);
-    ck_assert_str_eq(choose_among("cb", 0), "");
-}
-END_TEST
-
-START_TEST(no_worker_gives_way_to_one_that_would_not_fit_anyway)
-{
-    deploy(web_with(1, WITH_MEMORY(4294967296)));
-    DO(request('x'));
-    DO(assign(state, name_of('x'), NULL));
-    ck_assert(!worker_awaits_memory(state, worker('x')));
+    ck_assert_uint_eq(memory.assigned + memory.reserved, 0);
     ck_assert_str_eq(choose_among("", 0), "-");
 }
 END_TEST
@@ -514,8 +497,7 @@ int main(void)
                    as_many_workers_as_wait_give_way_after_those_that_were_woken_for_an_alarm);
     tcase_add_test(tests, a_lower_limit_makes_workers_give_way);
     tcase_add_test(tests, a_node_cannot_offer_the_worker_of_another);
-    tcase_add_test(tests, workers_give_way_for_memory_once_for_each_that_waits);
-    tcase_add_test(tests, no_worker_gives_way_to_one_that_would_not_fit_anyway);
+    tcase_add_test(tests, the_memory_limit_of_a_key_reserves_nothing);
     tcase_add_test(tests, a_request_learns_of_a_failure_after_the_worker_has_given_way);
     tcase_add_test(tests, an_alarm_keeps_its_date_while_its_wake_up_is_postponed);
     tcase_add_test(tests, an_alarm_keeps_its_date_while_its_worker_fails);

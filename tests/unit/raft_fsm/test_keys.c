@@ -161,16 +161,12 @@ START_TEST(alarms_wake_workers_in_order_when_the_service_has_room_and_is_started
 }
 END_TEST
 
-START_TEST(workers_that_wait_for_a_place_or_for_memory_make_their_service_crowded)
+START_TEST(workers_that_wait_for_a_place_make_their_service_crowded)
 {
-    deploy(
-        web_with(1, ON_DEMAND ",'on_demand':{'max_running':1},'limits':{'memory_bytes':99000000}"));
+    deploy(web_with(1, ON_DEMAND ",'on_demand':{'max_running':1}"));
     sleep_with_alarm("timer", 2000);
-    DO(key_request("large", false));
-    ck_assert(!state_has_crowded_service(state));
-    DO(assign(state, name_of("large"), NULL));
-    ck_assert(state_has_crowded_service(state));
-    bring_up(name_of("large"));
+    DO(key_request("first", false));
+    bring_up(name_of("first"));
     ck_assert(!state_has_crowded_service(state));
     run_timers(2000);
     ck_assert(state_has_crowded_service(state));
@@ -1029,7 +1025,7 @@ Suite *suite_keys(void)
     tcase_add_test(tests, a_sleeper_says_whether_a_request_would_wake_it);
     tcase_add_test(tests, a_release_expires_no_key_until_it_has_ended);
     tcase_add_test(tests, alarms_wake_workers_in_order_when_the_service_has_room_and_is_started);
-    tcase_add_test(tests, workers_that_wait_for_a_place_or_for_memory_make_their_service_crowded);
+    tcase_add_test(tests, workers_that_wait_for_a_place_make_their_service_crowded);
     tcase_add_test(tests, an_alarm_that_was_not_handled_is_retried_ever_later);
     tcase_add_test(tests, sleepers_do_not_fill_a_supervisor_and_an_alarm_waits_while_it_is_full);
     tcase_add_test(tests, a_patch_applies_only_to_its_base);

@@ -206,14 +206,13 @@ START_TEST(beyond_twice_max_running_only_one_chain_grows)
 }
 END_TEST
 
-START_TEST(a_call_is_refused_if_its_recipient_gets_no_memory_or_no_room_in_its_application)
+START_TEST(a_call_is_refused_if_its_recipient_gets_no_room_in_its_application)
 {
-    deploy_workers(10, ",'limits':{'memory_bytes':99000000}");
-    if (_i == 0) DO(put_supervisor("shop", 1));
+    deploy_workers(10, "");
+    DO(put_supervisor("shop", 1));
     request(0);
     call(0, 1);
     DO(commit_new(0, 1, BY_MESSAGE, 1));
-    if (_i == 1) DO(assign(state, name_of(1), NULL));
     run_timers(START_MS + AWAITED_ROOM_MS);
     ck_assert(has_refusal(0));
     ck_assert_uint_eq(inbox_count(state_inbox(state, name_of(1))), 1);
@@ -272,9 +271,7 @@ Suite *suite_lent_places(void)
     tcase_add_test(tests, an_awaited_key_that_has_fallen_asleep_overtakes_other_sleepers);
     tcase_add_test(tests, a_chain_grows_to_the_bound_where_its_last_call_is_refused);
     tcase_add_test(tests, beyond_twice_max_running_only_one_chain_grows);
-    tcase_add_loop_test(
-        tests, a_call_is_refused_if_its_recipient_gets_no_memory_or_no_room_in_its_application, 0,
-        2);
+    tcase_add_test(tests, a_call_is_refused_if_its_recipient_gets_no_room_in_its_application);
     tcase_add_test(tests, a_sender_whose_commit_waits_for_a_full_inbox_lends_its_place);
     tcase_add_test(tests, keys_with_messages_get_every_second_place);
     tcase_add_test(tests, a_list_of_awaited_recipients_is_bounded);

@@ -196,17 +196,6 @@ def test_a_worker_that_was_woken_for_an_alarm_is_the_first_to_give_way(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=10_000)
-def test_unused_workers_give_way_when_their_limits_fill_the_memory_of_the_node(cluster):
-    limit = cluster.node("n1")["memory_bytes"] * 2 // 5
-    deploy_workers(cluster, limits={"memory_bytes": limit})
-    for key in "abac":
-        call(cluster, key)
-    expect_awake(cluster, "ac")
-    with ThreadPoolExecutor(4) as pool:  # two rounds; a call waits four seconds for memory
-        assert set(pool.map(lambda key: call(cluster, key), "defg")) == {"done"}
-
-
-@pytest.mark.cluster(servers=1, agents=1, lease_ms=10_000)
 def test_unused_workers_give_way_when_the_machine_runs_out_of_memory(cluster):
     if not harness.isolate_mounts():
         pytest.skip("cannot create a mount namespace")

@@ -62,6 +62,15 @@ static const struct {
      BROOD__CHILD_STATUS__FAILURE__CRASH,
      "exited with code 1 (one of its processes was killed earlier: out of memory: reached the "
      "limit of 256 MiB)"},
+    {{.known = true,
+      .started = true,
+      .code = -1,
+      .signal = SIGKILL,
+      .oom = WARDEN_OOM_LIMIT,
+      .has_outlived_oom = true},
+     BROOD__CHILD_STATUS__FAILURE__CRASH,
+     "killed by SIGKILL (one of its processes was killed earlier: out of memory: reached the limit "
+     "of 256 MiB)"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .fenced = true},
      BROOD__CHILD_STATUS__FAILURE__FENCED,
      "the node's lease expired"},
