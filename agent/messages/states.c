@@ -920,8 +920,8 @@ static void follow_hold(struct entry *entry)
     entry->retry_ms = clock_boot_ms() + entry->full_pause_ms;
 }
 
-/* Others write if the report has a small commit, or if the servers have applied more than this
- * node's last report and the saves of files that its commits have waited for. */
+/* Others write if somebody waits for a small commit of the report, or if the servers have applied
+ * more than this node's last report and the saves of files that its commits have waited for. */
 static void look_for_other_writers(struct states *states, uint64_t index)
 {
     uint64_t expected_index = states->reported_index + 1;
@@ -930,7 +930,7 @@ static void look_for_other_writers(struct states *states, uint64_t index)
         const struct entry *entry = find_entry(states, request->name, request->epoch);
         if (entry == NULL) continue;
         /* A child that alternates between the two sizes must not give way to itself. */
-        has_small |= entry->sent_bytes <= WRITE_SHARE_SMALL_BYTES &&
+        has_small |= entry->waits.length > 0 && entry->sent_bytes <= WRITE_SHARE_SMALL_BYTES &&
                      !write_share_is_in_use(&entry->share, states->report.began_ms);
         if (entry->changes_save != 0) expected_index += 1;
     }
@@ -938,11 +938,19 @@ static void look_for_other_writers(struct states *states, uint64_t index)
     states->reported_index = MAX(index, states->reported_index);
 }
 
-static void charge_commit(struct entry *entry)
+static bool has_send(const Brood__StateRequest *request)
+{
+    EACH_REPEATED (const Brood__InboxOperation, operation, request, operations)
+        if (operation->kind == INBOX_OPERATION(SEND)) return true;
+    return false;
+}
+
+static void charge_commit(struct entry *entry, const Brood__StateRequest *request)
 {
     const struct states *states = entry->states;
-    struct carried_commit commit = {entry->sent_bytes, states->report.bytes,
-                                    states->report.began_ms, clock_boot_ms(), states->others_ms};
+    struct carried_commit commit = {entry->sent_bytes,       states->report.bytes,
+                                    states->report.began_ms, clock_boot_ms(),
+                                    states->others_ms,       has_send(request)};
     write_share_charge(&entry->share, &commit);
     if (gives_way(entry) && write_share_is_exceeded(&entry->share))
         states->hooks.exceeded_limit(entry->name, WRITE_SHARE_TEXT, states->hooks.data);
@@ -966,7 +974,7 @@ static void end_report(const Brood__ReportResponse *response, void *data)
         enum write_outcome outcome =
             state_writer_end_request(entry->writer, response->states[i], &context);
         follow_hold(entry);
-        charge_commit(entry);
+        charge_commit(entry, states->requests->pdata[i]);
         if (outcome > WRITE_PENDING && had_changes && !has_pending_changes(entry))
             states->has_dropped = true;
         if (outcome > WRITE_PENDING && has_request(entry))

@@ -27,6 +27,7 @@ struct carried_commit {
     size_t bytes, report_bytes; /* the second is the sum of all its commits */
     uint64_t began_ms, ended_ms;
     uint64_t others_ms; /* when the last report began that showed a write of another child */
+    bool has_messages;  /* for other children */
 };
 /* Sets `resume_ms`, which is at most a second away. */
 void write_share_charge(struct write_share *share, const struct carried_commit *commit);

@@ -12,6 +12,7 @@ Suite *suite_manager(void);
 Suite *suite_wanted(void);
 Suite *suite_handoff(void);
 Suite *suite_state_writer(void);
+Suite *suite_write_share(void);
 Suite *suite_walk(void);
 Suite *suite_adoption(void);
 Suite *suite_stop_delay(void);

@@ -27,6 +27,8 @@ int main(void)
         suite_channel,        suite_stop_signal,
         suite_copy_rules,     suite_leave_state,
         suite_start_queue,
+        suite_copy_rules,     suite_write_share,
+        suite_leave_state,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }

@@ -1,7 +1,6 @@
 #include "agent/messages/decide/write_share.h"
-#include <check.h>
+#include "tests/unit/agent/suites.h"
 #include <glib.h>
-#include <stdlib.h>
 
 #define START_MS 100000
 #define LARGE_BYTES 65536
@@ -12,6 +11,7 @@ struct writer {
     uint64_t now_ms, others_ms;
     size_t bytes, bytes_of_others; /* in each report */
     uint64_t report_ms;
+    bool has_messages;
 };
 
 static struct writer writer_of(size_t bytes)
@@ -25,9 +25,9 @@ static unsigned write_for(struct writer *writer, uint64_t duration_ms, bool do_o
     unsigned commits = 0;
     for (uint64_t end_ms = writer->now_ms + duration_ms; writer->now_ms < end_ms; commits++) {
         if (do_others_write) writer->others_ms = writer->now_ms;
-        struct carried_commit commit = {writer->bytes, writer->bytes + writer->bytes_of_others,
-                                        writer->now_ms, writer->now_ms + writer->report_ms,
-                                        writer->others_ms};
+        struct carried_commit commit = {writer->bytes,     writer->bytes + writer->bytes_of_others,
+                                        writer->now_ms,    writer->now_ms + writer->report_ms,
+                                        writer->others_ms, writer->has_messages};
         write_share_charge(&writer->share, &commit);
         ck_assert_uint_le(writer->share.resume_ms, commit.ended_ms + 1000);
         writer->now_ms = MAX(commit.ended_ms, writer->share.resume_ms);
@@ -72,6 +72,15 @@ START_TEST(a_child_pays_only_for_its_part_of_a_report)
 }
 END_TEST
 
+START_TEST(a_sender_pays_for_the_work_of_its_recipients)
+{
+    struct writer writer = writer_of(LARGE_BYTES);
+    writer.has_messages = true;
+    write_for(&writer, 60000, false);
+    ck_assert_uint_eq(write_for(&writer, 12000, true), 100);
+}
+END_TEST
+
 START_TEST(a_stall_of_the_servers_is_not_held_against_a_child)
 {
     struct writer writer = writer_of(LARGE_BYTES);
@@ -80,7 +89,7 @@ START_TEST(a_stall_of_the_servers_is_not_held_against_a_child)
 }
 END_TEST
 
-int main(void)
+Suite *suite_write_share(void)
 {
     Suite *suite = suite_create("write_share");
     TCase *tests = tcase_create("all");
@@ -88,11 +97,8 @@ int main(void)
     tcase_add_test(tests, large_commits_get_a_quarter_of_the_time_while_others_write);
     tcase_add_test(tests, small_commits_and_short_bursts_never_wait);
     tcase_add_test(tests, a_child_pays_only_for_its_part_of_a_report);
+    tcase_add_test(tests, a_sender_pays_for_the_work_of_its_recipients);
     tcase_add_test(tests, a_stall_of_the_servers_is_not_held_against_a_child);
     suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return suite;
 }
