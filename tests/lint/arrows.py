@@ -33,6 +33,7 @@ SHARED = {
     "agent/isolation/node_flows": (RUNNER,),  # its relay shares the ports as the gateway does
     f"{WARDEN}/kernel/process_tag": FEATURES,
     f"{WARDEN}/kernel/node_memory": ("agent", "cli/commands"),  # placement counts what is enforced
+    f"{WARDEN}/kernel/oom_kills": ("agent/usage",),  # both must read the same count
 }
 
 

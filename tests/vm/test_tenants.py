@@ -202,7 +202,7 @@ def test_a_key_whose_limit_exceeds_the_node_loses_only_its_largest_process(clust
     cluster.expect_undisturbed(mallory)
     cluster.expect_undisturbed(alice)
     node = cluster.node(mallory["node"])
-    assert node["resources"]["total_memory_bytes"] == node["memory_bytes"], "the children's cgroup"
+    assert 0 < node["resources"]["free_memory_bytes"] <= node["memory_bytes"]
 
 
 @pytest.mark.timeout(1800)

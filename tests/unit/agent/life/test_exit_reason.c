@@ -69,7 +69,8 @@ static const struct {
       .oom = WARDEN_OOM_LIMIT,
       .has_outlived_oom = true},
      BROOD__CHILD_STATUS__FAILURE__CRASH,
-     "killed by SIGKILL (one of its processes was killed earlier: out of memory: reached the limit "
+     "killed by signal SIGKILL (one of its processes was killed earlier: out of memory: reached "
+     "the limit "
      "of 256 MiB)"},
     {{.known = true, .started = true, .code = -1, .signal = SIGKILL, .fenced = true},
      BROOD__CHILD_STATUS__FAILURE__FENCED,
