@@ -560,6 +560,7 @@ static bool open_files(struct agent *agent, GError **error)
                                   .tls = options->tls,
                                   .data = agent,
                                   .changed = agent_report,
+                                  .exceeded = record_exceeded_limit,
                                   .progressed = review_leave};
     agent->saves = saves_open(saves, error);
     return agent->saves != NULL;

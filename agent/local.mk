@@ -140,6 +140,7 @@ agent_libagent_a_SOURCES = \
 	agent/saves/file_walk.c agent/saves/file_walk.h \
 	agent/saves/file_watch.c agent/saves/file_watch.h \
 	agent/saves/freeze.c agent/saves/freeze.h \
+	agent/saves/index_pool.c \
 	agent/saves/key_directories.c \
 	agent/saves/save_client.c agent/saves/save_client.h \
 	agent/saves/save_slots.c agent/saves/save_slots.h \

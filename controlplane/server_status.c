@@ -168,6 +168,8 @@ void server_status_set_disk(struct status_board *board, const struct disk_state 
         board->status.disk.refused = board->refused;
         if (disk->condition == MACHINE(NONE) && disk->level == DISK_ENOUGH)
             board->status.disk.condition = MACHINE(LOW_SPACE);
+    } else if (board->refused.bytes > 0) {
+        board->refused.stage = REFUSAL_SEEMS_OVER;
     }
     pthread_mutex_unlock(&board->mutex);
 }
@@ -177,7 +179,8 @@ void server_status_set_refused(struct status_board *board, enum object_purpose p
 {
     if (purpose == FOR_MERGE) return;
     pthread_mutex_lock(&board->mutex);
-    board->refused = (struct refused_object){purpose, bytes, clock_boot_ms()};
+    const struct refused_object next = {purpose, bytes, clock_boot_ms(), REFUSAL_FIRST};
+    board->refused = disk_refusal_after(board->refused, next);
     pthread_mutex_unlock(&board->mutex);
 }
 

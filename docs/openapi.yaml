@@ -1454,7 +1454,7 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "412": {"$ref": "#/components/responses/Precondition"}
         "413":
-          description: "The archive exceeds `saves.max_size`, has too many entries, or has a state that is too large"
+          description: "The archive exceeds `limits.disk`, has too many entries, or has a state that is too large"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}/restore:
@@ -7147,7 +7147,6 @@ components:
       additionalProperties: false
       properties:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "x-default": 10000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
-        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "x-default": 1073741824, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count. Earlier versions get what the directory leaves of this space."}
         keep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 7776000000, "x-default": 604800000, "description": "How far back the files and the stored state can be restored."}
         durable_responses: {"type": "boolean", "nullable": true, "description": "Holds each response and stored state until the writes before it are saved. The default is `true` with `channel`, and otherwise `false`."}
         exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}
@@ -7719,10 +7718,9 @@ components:
       type: "object"
       nullable: true
       description: "How the files of a child with `files: saved` are saved."
-      required: ["interval_ms", "max_size_bytes", "keep_ms", "durable_responses", "exclude"]
+      required: ["interval_ms", "keep_ms", "durable_responses", "exclude"]
       properties:
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 2592000000, "description": "The time between two saves of a running child. Nothing is saved if nothing has changed."}
-        max_size_bytes: {"type": "integer", "format": "int64", "minimum": 4096, "maximum": 17179869184, "description": "A directory whose files occupy more is not saved, and is reported as a problem. Holes do not count. Earlier versions get what the directory leaves of this space."}
         keep_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 7776000000, "description": "How far back the files and the stored state can be restored."}
         durable_responses: {"type": "boolean", "nullable": true, "description": "Holds each response and stored state until the writes before it are saved. The default is `true` with `channel`, and otherwise `false`."}
         exclude: {"type": "array", "maxItems": 32, "items": {"type": "string", "maxLength": 255}, "description": "Paths that are not saved, such as `cache` or `**/*.tmp`."}

@@ -126,13 +126,17 @@ bool copy_job_make_scratch(const struct copy_job *job, GError **error)
     return fail_errno(error, "create directory", scratch);
 }
 
-void copy_job_store_index(const struct copy_job *job)
+void copy_job_store_index(struct copy_job *job)
 {
+    job->memory.index_bytes = file_index_bytes(job->memory.index);
     if (file_index_content(job->memory.index) == 0) return;
     g_autofree char *path = copy_job_index_path(job);
     g_autoptr(GError) error = NULL;
+    /* An index that is read for each save would otherwise have the same files read each time. */
+    bool is_whole =
+        job->is_final || (job->has_index_turn && file_index_has_learnt(job->memory.index));
     /* Each later save tries again: a copy without an index cannot be verified after a reboot. */
-    if (!file_index_store(job->memory.index, path, job->is_final, &error) && job->is_final)
+    if (!file_index_store(job->memory.index, path, is_whole, &error) && job->is_final)
         g_warning("cannot store the index of saved files name=%s error=%s", job->name,
                   error->message);
 }
@@ -153,7 +157,6 @@ struct capture_options copy_job_options(const struct copy_job *job)
     const struct copy_memory *memory = &job->memory;
     const Brood__Saves *saves = job->record->saves != NULL ? job->record->saves : &defaults;
     return (struct capture_options){
-        .max_bytes = saves->max_size_bytes,
         .excluded = saves->exclude,
         .excluded_count = saves->n_exclude,
         .is_thorough = job->is_final || memory->held.is_unknown,

@@ -29,7 +29,8 @@ void copy_node_clean(void *node);
 
 /* What the agent remembers of a copy in use, from one job to the next. */
 struct copy_memory {
-    struct file_index *index; /* NULL: it has not been read yet */
+    struct file_index *index; /* NULL: it has not been read yet, or has given way */
+    uint64_t index_bytes;     /* of memory, as of the last step */
     struct file_watch *watch; /* for that index; NULL until the first check */
     struct held_files held;   /* as of the last step; its arrays are NULL before the first */
     uint64_t check_us;        /* of CPU time for a check that finds no change; 0: there was none */
@@ -39,8 +40,9 @@ void copy_memory_clear(struct copy_memory *memory);
 enum copy_outcome {
     OUTCOME_FAILED, /* see `error` */
     OUTCOME_DONE,
-    OUTCOME_CHANGED, /* a check or a capture has found changes */
-    OUTCOME_CROWDED, /* a capture needs a slot of `wanted_size`, and none was free */
+    OUTCOME_CHANGED,    /* a check or a capture has found changes */
+    OUTCOME_CROWDED,    /* a capture needs a slot of `wanted_size`, and none was free */
+    OUTCOME_NEEDS_TURN, /* a check would have to read an index that exceeds `index_room_bytes` */
     OUTCOME_FENCED,
 };
 
@@ -71,6 +73,10 @@ struct copy_job {
     bool is_unassigned;
     bool has_new_saves; /* the record's `saves` have changed since the last job */
     enum save_size slot, wanted_size;
+    uint64_t changed_bytes;    /* that the capture has found so far */
+    uint64_t queued_ms;        /* since when it waits for a slot */
+    uint64_t index_room_bytes; /* see index_pool.c */
+    bool has_index_turn;
     uint64_t freeze_ms, thaw_ms; /* when it was frozen, if it was */
     struct file_capture *capture;
 
@@ -127,8 +133,8 @@ char *copy_job_index_path(const struct copy_job *job);
 bool copy_job_replace_record(struct copy_job *job, Brood__CopyRecord *record, GError **error);
 /* Creates node->scratch unless it exists. */
 bool copy_job_make_scratch(const struct copy_job *job, GError **error);
-/* Brings the index's file up to date. A failure costs only a larger save. */
-void copy_job_store_index(const struct copy_job *job);
+/* Brings the index's file up to date, and `index_bytes`. A failure costs only a larger save. */
+void copy_job_store_index(struct copy_job *job);
 /* Both borrow from the job. */
 struct save_request copy_job_request(const struct copy_job *job, const Brood__FilesCopy *copy);
 struct capture_options copy_job_options(const struct copy_job *job);

@@ -2,6 +2,7 @@
 #include "agent/local_data/data_directory.h"
 #include "agent/saves/saves_internal.h"
 #include "lib/base/clock.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/message.h"
 #include "lib/model/saved_files.h"
@@ -12,6 +13,7 @@
 #define SLOW_CHECK_US 20000
 #define POSTPONE_MS 200 /* while other processes or threads may still use the directory */
 #define REMOVAL_RETRY_MS 60000
+#define LONG_WAIT_MS 3000  /* for a slot; shorter ones are usual */
 #define PAUSE_PER_FREEZE 4 /* bounds the share of its time that failing saves take from a child */
 #define ERROR_CHARACTERS_MAX 400
 #define FENCED_TEXT "its files were replaced, or belong to another node now"
@@ -22,18 +24,22 @@ static void admit_queued(struct saves *saves);
 
 /* ---------------------------------------------------------------- phases and jobs */
 
+static GQueue *queue_of(const struct copy *copy)
+{
+    if (copy->job->outcome == OUTCOME_NEEDS_TURN) return &copy->saves->indexes.queued;
+    return &copy->saves->queued[copy->job->wanted_size];
+}
+
 static void enter(struct copy *copy, enum copy_phase next)
 {
     g_assert(copy_phase_may_follow(copy->phase, next));
     struct saves *saves = copy->saves;
-    if (copy->phase == COPY_QUEUED)
-        g_queue_unlink(&saves->queued[copy->job->wanted_size], &copy->queue_link);
+    if (copy->phase == COPY_QUEUED) g_queue_unlink(queue_of(copy), &copy->queue_link);
     if (copy->phase == COPY_REMOVING) saves->removals--;
     copy->phase = next;
     if (next == COPY_IDLE || next == COPY_QUEUED)
         save_slots_exchange(&saves->node->slots, &copy->job->slot, SAVE_NONE);
-    if (next == COPY_QUEUED)
-        g_queue_push_tail_link(&saves->queued[copy->job->wanted_size], &copy->queue_link);
+    if (next == COPY_QUEUED) g_queue_push_tail_link(queue_of(copy), &copy->queue_link);
     if (next == COPY_REMOVING) saves->removals++;
 }
 
@@ -137,6 +143,7 @@ static void end_job(struct copy *copy)
         copy->memory = job->memory;
         job->memory = (struct copy_memory){.index = NULL};
     }
+    index_pool_settle(copy, job);
     copy_job_free(job);
     admit_queued(copy->saves);
 }
@@ -307,7 +314,7 @@ static void fail(struct copy *copy, const char *message, bool is_temporary)
         has_news = set_error(copy, text);
     bool is_over = copy->record == NULL || copy_is_over(copy);
     if (is_over && copy->is_fenced) retry_ms = COPY_NOT_DUE; /* the sweep decides */
-    /* Without an assignment, only a verdict tells that saves.max_size has been raised. */
+    /* Without an assignment, only a verdict tells that saves.exclude has changed. */
     bool needs_limit = !is_temporary && !was_cancelled;
     if (is_over && (has_news || needs_limit || copy->is_fenced)) sweep_add(copy);
     /* The directory may have been repaired since it was read, so later callers get their own save.
@@ -368,22 +375,53 @@ static void begin_upload(struct copy *copy)
     run_step(copy, COPY_UPLOADING, copy->saves->uploads, copy_job_upload);
 }
 
-/* Until a slot for a save of this size is free. */
-static void queue_capture(struct copy *copy)
+/* Until a slot for a save of this size is free, or a turn for its index. */
+static void queue_save(struct copy *copy)
 {
     if (copy->job->cancelled) {
         fail(copy, "the save was interrupted", true);
         return;
     }
     g_clear_error(&copy->job->error);
+    struct saves *saves = copy->saves;
+    copy->job->queued_ms = clock_boot_ms();
     enter(copy, COPY_QUEUED);
-    admit_queued(copy->saves);
+    admit_queued(saves);
+    if (copy->phase != COPY_QUEUED || copy->job->changed_bytes == 0) return;
+    saves->queue_review_ms = MIN(saves->queue_review_ms, copy->job->queued_ms + LONG_WAIT_MS);
+    saves_set_timer(saves);
+}
+
+static void name_largest_upload(const struct saves *saves, enum save_size size)
+{
+    const struct copy *largest = NULL;
+    EACH_HASH_VALUE (const struct copy, copy, saves->copies)
+        if (copy->phase == COPY_UPLOADING && copy->job->slot == size &&
+            (largest == NULL || copy->job->changed_bytes > largest->job->changed_bytes))
+            largest = copy;
+    if (largest == NULL || !manager_has_child(saves->options.manager, largest->name)) return;
+    saves->options.exceeded(largest->name,
+                            "its upload is the largest of those for which the node's other saves "
+                            "of that size have to wait",
+                            saves->options.data);
+}
+
+void copy_review_queues(struct saves *saves)
+{
+    uint64_t now_ms = clock_boot_ms();
+    saves->queue_review_ms = COPY_NOT_DUE;
+    for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++) {
+        const struct copy *first = g_queue_peek_head(&saves->queued[size]);
+        if (first == NULL) continue;
+        if (first->job->queued_ms + LONG_WAIT_MS <= now_ms) name_largest_upload(saves, size);
+        saves->queue_review_ms = now_ms + LONG_WAIT_MS;
+    }
 }
 
 static void follow_capture(struct copy *copy)
 {
     if (copy->job->outcome == OUTCOME_FAILED) end_save(copy);
-    else if (copy->job->outcome == OUTCOME_CROWDED) queue_capture(copy);
+    else if (copy->job->outcome == OUTCOME_CROWDED) queue_save(copy);
     else begin_upload(copy);
 }
 
@@ -450,20 +488,25 @@ static void admit(struct copy *copy)
 
 static void admit_queued(struct saves *saves)
 {
-    for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++) {
-        struct copy *copy;
+    struct copy *copy;
+    while ((copy = g_queue_peek_head(&saves->indexes.queued)) != NULL &&
+           index_pool_take_turn(copy)) {
+        copy->lane = LANE_LARGE;
+        run_step(copy, COPY_CHECKING, saves->lanes[LANE_LARGE].checks, copy_job_check);
+    }
+    for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++)
         while ((copy = g_queue_peek_head(&saves->queued[size])) != NULL &&
                save_slots_exchange(&saves->node->slots, &copy->job->slot, size))
             admit(copy);
-    }
 }
 
 static void end_check(struct copy *copy)
 {
     /* Until the capture shows otherwise. A final one reads everything. */
     bool reads_much = copy->job->is_final && copy->lane == LANE_LARGE;
-    copy->job->wanted_size = reads_much ? SAVE_MEDIUM : SAVE_SMALL;
-    if (copy->job->outcome == OUTCOME_CHANGED) queue_capture(copy);
+    copy->job->wanted_size = reads_much ? SAVE_LONG_READ : SAVE_SMALL;
+    enum copy_outcome outcome = copy->job->outcome;
+    if (outcome == OUTCOME_CHANGED || outcome == OUTCOME_NEEDS_TURN) queue_save(copy);
     else end_save(copy);
 }
 
@@ -478,6 +521,7 @@ static void begin_check(struct copy *copy)
     job->is_final = copy_is_over(copy);
     copy->served = take_all_waiters(copy);
     if (!job->is_final) job->processes = find_processes(copy);
+    job->index_room_bytes = index_pool_room_bytes(saves);
     copy->checks++;
     copy->lane = lane_of(job->record->copy->version);
     if (job->memory.check_us != 0 && !job->is_final)
@@ -544,6 +588,7 @@ static void on_step_done(void *data, bool abandoned)
         return;
     }
     struct copy *copy = job->owner;
+    index_pool_count(copy);
     switch (copy->phase) {
     case COPY_PREPARING: end_prepare(copy); break;
     case COPY_CHECKING: end_check(copy); break;

@@ -22,22 +22,28 @@ static void store_record(struct copy_job *job, bool is_durable)
 }
 
 /* An index of an earlier version will do, because a difference can have any parent in the chain of
- * the newest. */
-static void load_memory(struct copy_job *job)
+ * the newest. Returns false if there is no room for it. */
+static bool load_memory(struct copy_job *job)
 {
     struct copy_memory *memory = &job->memory;
     const Brood__FilesVersion *version = job->record->copy->version;
+    /* The index's file lacks what a comparison of only the marked entries relies on. */
+    bool needs_all = memory->index == NULL || job->has_new_saves;
     if (memory->index == NULL && files_version_content(version) != 0) {
         g_autofree char *path = copy_job_index_path(job);
+        if (!job->has_index_turn && file_index_estimate_bytes(path) > job->index_room_bytes)
+            return false;
         memory->index = file_index_read(path, NULL);
     }
     if (memory->index == NULL) memory->index = file_index_new();
+    memory->index_bytes = file_index_bytes(memory->index);
     if (file_index_content(memory->index) != files_version_content(version))
         copy_record_doubt(job->record, version);
     if (job->is_final) g_clear_pointer(&memory->watch, file_watch_free);
     else if (memory->watch == NULL)
         memory->watch = file_watch_new(job->node->watcher, job->is_durable);
-    else if (job->has_new_saves) file_watch_mark_all(memory->watch);
+    else if (needs_all) file_watch_mark_all(memory->watch);
+    return true;
 }
 
 /* A running process can hide a file from one listing, by passing it on at that moment. The files of
@@ -81,10 +87,21 @@ static void record_saved(struct copy_job *job, const Brood__FilesVersion *versio
     job->outcome = OUTCOME_DONE;
 }
 
+/* For the bounds of entry_rules.h. Accepts NULL. */
+static void add_remedy(GError *error)
+{
+    if (!error_is(error, ERROR_TOO_LARGE)) return;
+    g_autofree char *cause = error->message;
+    error->message = g_strconcat(cause, "; delete such files, or list them in saves.exclude", NULL);
+}
+
 static void check(struct copy_job *job)
 {
     struct copy_memory *memory = &job->memory;
-    load_memory(job);
+    if (!load_memory(job)) {
+        job->outcome = OUTCOME_NEEDS_TURN;
+        return;
+    }
     autoclose int directory = open_directory(job, &job->error);
     const Brood__FilesCopy *copy = job->record->copy;
     if (directory < 0) {
@@ -101,7 +118,10 @@ static void check(struct copy_job *job)
         if (file_index_count(memory->index) > 0) list_held(job);
         if (memory->check_us == 0) copy_job_make_scratch(job, NULL); /* for clones */
         const struct capture_options options = copy_job_options(job);
-        if (!file_check(memory->index, directory, &options, &differs, &job->error)) return;
+        if (!file_check(memory->index, directory, &options, &differs, &job->error)) {
+            add_remedy(job->error);
+            return;
+        }
     }
     if (differs) job->outcome = OUTCOME_CHANGED;
     else record_saved(job, NULL);
@@ -128,9 +148,9 @@ void copy_job_check(void *data)
 static bool take_slot(void *data, uint64_t changed_bytes, uint64_t read_bytes)
 {
     struct copy_job *job = data;
+    job->changed_bytes = changed_bytes;
     job->wanted_size = MAX(job->slot, save_size_of(changed_bytes, read_bytes));
-    return job->wanted_size == job->slot ||
-           save_slots_exchange(&job->node->slots, &job->slot, job->wanted_size);
+    return save_slots_exchange(&job->node->slots, &job->slot, job->wanted_size);
 }
 
 /* Records nothing, because the process may turn out to have run meanwhile. */
@@ -145,10 +165,16 @@ void copy_job_capture(void *data)
     struct capture_options options = copy_job_options(job);
     options.may_grow = take_slot;
     options.data = job;
-    if (file_capture_take(job->memory.index, directory, &options, &job->capture, &job->error))
+    if (file_capture_take(job->memory.index, directory, &options, &job->capture, &job->error)) {
         job->outcome = OUTCOME_CHANGED;
-    else if (job->wanted_size != job->slot) job->outcome = OUTCOME_CROWDED;
-    else file_index_drop_clones(job->memory.index);
+        /* What it has read no longer matters. If no smaller slot is free, it keeps its own. */
+        save_slots_exchange(&job->node->slots, &job->slot, save_size_of(job->changed_bytes, 0));
+    } else if (job->wanted_size != job->slot) {
+        job->outcome = OUTCOME_CROWDED;
+    } else {
+        file_index_drop_clones(job->memory.index);
+    }
+    add_remedy(job->error);
 }
 
 /* The index of a child that has stopped is read anew for each attempt, so its file must agree. */

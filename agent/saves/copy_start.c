@@ -41,7 +41,7 @@ static bool equals_index(const struct copy_job *job, struct file_index *index)
     g_autofree char *path = copy_job_directory(job);
     autoclose int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return false;
-    struct capture_options options = {.max_bytes = LIMIT_FILES_BYTES, .is_thorough = true};
+    struct capture_options options = {.is_thorough = true};
     if (job->record != NULL && job->record->saves != NULL) {
         options.excluded = job->record->saves->exclude;
         options.excluded_count = job->record->saves->n_exclude;
@@ -64,6 +64,7 @@ static bool equals_version(struct copy_job *job, const Brood__FilesVersion *vers
     }
     if (job->memory.index == NULL) job->memory.index = file_index_read(index_path, NULL);
     struct file_index *index = job->memory.index;
+    if (index != NULL) job->memory.index_bytes = file_index_bytes(index);
     return index != NULL && file_index_content(index) == version->content_id &&
            equals_index(job, index);
 }
@@ -238,7 +239,6 @@ static struct file_index *fill(struct copy_job *job, const char *path, GError **
     bool changes_owner = geteuid() == 0 && !job->ownership.takes_back;
     const struct restore_options options = {.chain = chain,
                                             .content_id = version->content_id,
-                                            .max_bytes = LIMIT_FILES_BYTES,
                                             .owner = changes_owner ? &job->ownership : NULL,
                                             .unpacker = job->node->unpacker,
                                             .cancelled = &job->cancelled};

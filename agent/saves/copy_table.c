@@ -101,6 +101,7 @@ void saves_set_timer(struct saves *saves)
     GTreeNode *first = g_tree_node_first(saves->due);
     const struct copy *copy = first != NULL ? g_tree_node_key(first) : NULL;
     uint64_t due_ms = copy != NULL ? copy->due_ms : COPY_NOT_DUE;
+    due_ms = MIN(due_ms, saves->queue_review_ms);
     if (saves->refused != NULL) due_ms = 0;
     due_ms = MAX(due_ms, saves->next_turn_ms);
     if (due_ms != saves->timer.due_ms) deadline_set(&saves->timer, due_ms);

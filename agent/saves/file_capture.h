@@ -31,7 +31,6 @@ struct held_files {
 
 /* Everything is borrowed for the duration of a call. */
 struct capture_options {
-    uint64_t max_bytes;    /* that the files may occupy */
     char *const *excluded; /* the patterns of saves.exclude */
     size_t excluded_count;
     bool is_thorough; /* reads every file, whatever its times and the watch say */

@@ -4,6 +4,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/files/autoclose.h"
+#include "lib/model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
@@ -89,7 +90,7 @@ static bool grow(struct comparison *comparison, uint64_t bytes, GError **error)
         !options->may_grow(options->data, changes->bytes, comparison->read_bytes))
         return error_set(error, ERROR_AGAIN, "too many large saves are in progress");
     const struct entry_totals spooled = {.size_bytes = changes->spool.size};
-    if (!entry_totals_check(&spooled, options->max_bytes, error)) return false;
+    if (!entry_totals_check(&spooled, LIMIT_FILES_BYTES, error)) return false;
     if (comparison->is_measured || changes->bytes <= SPOOL_MEMORY_BYTES) return true;
     struct file_walk walk = comparison->walk;
     walk.watch = NULL;
@@ -381,11 +382,8 @@ static bool compare(struct file_index *index, int directory, const struct captur
         .index = index, .directory = directory, .options = options, .mapped = mapped};
     comparison.guarded = guarded;
     comparison.changes = changes;
-    /* A check ends at the first difference, so the index bounds it. A version that exceeds a
-     * lowered limit is still saved. */
     comparison.walk =
-        (struct file_walk){.max_bytes = changes != NULL ? options->max_bytes : UINT64_MAX,
-                           .marks = watch != NULL ? file_watch_take(watch, directory) : NULL,
+        (struct file_walk){.marks = watch != NULL ? file_watch_take(watch, directory) : NULL,
                            .watch = watch,
                            .excluded = options->excluded,
                            .excluded_count = options->excluded_count,
@@ -434,7 +432,7 @@ bool file_changes_collect(struct file_index *index, int directory,
     if (!compare(index, directory, options, changes, error)) return false;
     g_ptr_array_sort(changes->files, compare_changes); /* the removals were found last */
     return changes->files->len == 0 ||
-           entry_totals_check(&changes->totals, options->max_bytes, error);
+           entry_totals_check(&changes->totals, LIMIT_FILES_BYTES, error);
 }
 
 void file_changes_clear(struct file_changes *changes)

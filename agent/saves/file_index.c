@@ -8,11 +8,15 @@
 #include "lib/base/little_endian.h"
 #include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #define FORMAT 3
 #define FRAME_BYTES 16 /* before each record: its size and its checksum */
 #define LOG_SLACK_BYTES (256 * 1024)
+#define ENTRY_MEMORY_BYTES 256 /* an indexed_file, its array and its node, with malloc's overhead  \
+                                */
+#define MEMORY_PER_STORED_BYTE 4 /* for small files with short names; others take less */
 
 /* ---------------------------------------------------------------- files */
 
@@ -84,6 +88,23 @@ uint64_t file_index_count(const struct file_index *index)
     return index->totals.count;
 }
 
+uint64_t file_index_bytes(const struct file_index *index)
+{
+    return index->totals.count * ENTRY_MEMORY_BYTES + index->totals.names_bytes +
+           index->block_count * sizeof(struct block);
+}
+
+uint64_t file_index_estimate_bytes(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 ? (uint64_t)status.st_size * MEMORY_PER_STORED_BYTE : 0;
+}
+
+bool file_index_has_learnt(const struct file_index *index)
+{
+    return index->has_learnt;
+}
+
 void file_index_require_base(struct file_index *index)
 {
     index->needs_base = true;
@@ -108,6 +129,8 @@ void file_index_put(struct file_index *index, struct indexed_file *file)
 {
     const struct indexed_file *old = g_tree_lookup(index->files, file->entry.path);
     if (old != NULL) entry_totals_count(&index->totals, &old->entry, old->status.size_bytes, -1);
+    if (old != NULL && old->blocks != NULL) index->block_count -= old->blocks->len;
+    if (file->blocks != NULL) index->block_count += file->blocks->len;
     if (file->entry.type == ENTRY_REMOVED) {
         g_tree_remove(index->files, file->entry.path);
         indexed_file_free(file);
@@ -122,6 +145,9 @@ void file_index_set_status(struct file_index *index, struct indexed_file *file,
                            struct file_status status)
 {
     index->totals.size_bytes += status.size_bytes - file->status.size_bytes;
+    index->has_learnt |=
+        file->entry.type == ENTRY_FILE && status.trust == TRUST_STATUS &&
+        (file->status.trust != TRUST_STATUS || file->status.ctime_ns != status.ctime_ns);
     file->status = status;
 }
 
@@ -187,6 +213,7 @@ void file_index_commit(struct file_index *index, GPtrArray *changes, bool is_bas
     if (is_base) {
         g_tree_remove_all(index->files);
         index->totals = (struct entry_totals){0};
+        index->block_count = 0;
     }
     if (is_base || index->stored_bytes > 2 * index->first_bytes + LOG_SLACK_BYTES)
         g_clear_pointer(&index->unstored, g_byte_array_unref);
@@ -270,6 +297,7 @@ bool file_index_store(struct file_index *index, const char *path, bool is_final,
     if (!is_stored || is_final) {
         g_autoptr(GByteArray) whole = g_byte_array_new();
         write_record(index, NULL, whole);
+        index->has_learnt = false;
         if (small_file_replace(path, whole->data, whole->len, is_stored ? NULL : error))
             index->stored_bytes = index->first_bytes = whole->len;
         else if (!is_stored) return false;

@@ -23,6 +23,12 @@ void file_index_free(struct file_index *index);
 uint64_t file_index_content(const struct file_index *index);
 /* The number of its entries. */
 uint64_t file_index_count(const struct file_index *index);
+/* About how much memory it takes. */
+uint64_t file_index_bytes(const struct file_index *index);
+/* The same for the index that file_index_read would return, or 0. Blocks. */
+uint64_t file_index_estimate_bytes(const char *path);
+/* Whether it knows of files that need not be read again, and its file does not. */
+bool file_index_has_learnt(const struct file_index *index);
 /* Makes the next save a base. */
 void file_index_require_base(struct file_index *index);
 /* Closes its clones (file_clone.h), which keep the space of changed and deleted files in use. */

@@ -50,6 +50,8 @@ struct file_index {
     uint64_t seed;   /* of the hashes, so that a program's visitors cannot prepare collisions */
     GTree *files;    /* path → struct indexed_file, by entry_path_compare */
     struct entry_totals totals;
+    uint64_t block_count; /* of all files */
+    bool has_learnt;      /* a status that its file lacks */
     unsigned pass;
     /* The records that its file lacks. NULL: the file must be written anew. */
     GByteArray *unstored;

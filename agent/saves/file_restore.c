@@ -263,11 +263,11 @@ static bool unpack(struct restoration *restoration, GError **error)
                                              .link_count = restoration->links->len,
                                              .read_link = read_link,
                                              .data = restoration,
-                                             .max_bytes = options->max_bytes,
+                                             .max_bytes = LIMIT_FILES_BYTES,
                                              .cancelled = options->cancelled};
     struct unpacker *unpacker = restoration->source.data = unpacker_start(&reading, error);
     if (unpacker == NULL) return false;
-    entry_tree_init(&restoration->tree, options->max_bytes);
+    entry_tree_init(&restoration->tree, LIMIT_FILES_BYTES);
     bool done = create_all(restoration, error);
     entry_tree_clear(&restoration->tree);
     unpacker_free(unpacker);

@@ -14,7 +14,6 @@ struct restore_options {
      * a little-endian number of 8 bytes. */
     int chain;
     uint64_t content_id; /* that they lead to, for the index */
-    uint64_t max_bytes;  /* that the files may occupy */
     /* Who gets the files and the directory; NULL leaves them to the agent's user. Only root may set
      * it. A later ownership_change would skip the contents of directories that anyone may write. */
     const struct ownership *owner;

@@ -4,6 +4,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/autoclose.h"
+#include "lib/base/files/descent.h"
 #include "lib/model/limits.h"
 #include "lib/pack/entry_rules.h"
 #include <dirent.h>
@@ -27,14 +28,14 @@ struct walker {
     struct statx top;
     uint64_t reliable_ns; /* see file_times_reliable_ns */
     struct entry_totals totals;
-    uint64_t listed_count; /* includes what is left out */
-    GHashTable *links;     /* "DEVICE:INODE" → the first path of a file that has several */
-    GString *path;         /* of the current entry */
+    uint64_t listed_count;  /* includes what is left out */
+    GHashTable *links;      /* "DEVICE:INODE" → the first path of a file that has several */
+    GString *path;          /* of the current entry */
+    struct descent descent; /* to its directory */
 };
 
 struct walk_position {
     struct walker *walker;
-    int parent;
     const char *name;
     struct statx status;
 };
@@ -115,7 +116,7 @@ static bool unlock(const struct walk_position *at, GError **error)
         return error_set(error, ERROR_AGAIN, "'%s' can be read only while the child is frozen",
                          printable(at->walker->path->str).text);
     mode_t mode = (at->status.stx_mode & ALLPERMS) | needed_access(&at->status) << 6;
-    if (fchmodat(at->parent, at->name, mode, AT_SYMLINK_NOFOLLOW) != 0)
+    if (fchmodat(at->walker->descent.directory, at->name, mode, AT_SYMLINK_NOFOLLOW) != 0)
         return fail_reading(at->walker, error);
     return true;
 }
@@ -123,7 +124,8 @@ static bool unlock(const struct walk_position *at, GError **error)
 static void lock_again(const struct walk_position *at)
 {
     if (!is_locked(&at->status)) return;
-    if (fchmodat(at->parent, at->name, at->status.stx_mode & ALLPERMS, AT_SYMLINK_NOFOLLOW) != 0)
+    if (fchmodat(at->walker->descent.directory, at->name, at->status.stx_mode & ALLPERMS,
+                 AT_SYMLINK_NOFOLLOW) != 0)
         g_warning("cannot restore the mode of '%s': %s", printable(at->name).text,
                   g_strerror(errno));
 }
@@ -153,8 +155,9 @@ static int open_entry(const struct walk_position *at, GError **error)
     }
     int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC;
     if (S_ISDIR(at->status.stx_mode)) flags |= O_DIRECTORY;
-    int opened = openat(at->parent, at->name, flags | O_NOATIME);
-    if (opened < 0 && errno == EPERM) opened = openat(at->parent, at->name, flags);
+    int opened = openat(at->walker->descent.directory, at->name, flags | O_NOATIME);
+    if (opened < 0 && errno == EPERM)
+        opened = openat(at->walker->descent.directory, at->name, flags);
     if (opened < 0) fail_reading(at->walker, error);
     else if (check_opened(at, opened, error)) return opened;
     else close(opened);
@@ -268,22 +271,26 @@ static bool classify(const struct walk_position *at, struct entry *entry, GError
     case S_IFLNK:
         entry->type = ENTRY_SYMBOLIC_LINK;
         entry->target = g_malloc0(ENTRY_PATH_BYTES + 2);
-        if (readlinkat(at->parent, at->name, entry->target, ENTRY_PATH_BYTES + 1) >= 0) break;
+        if (readlinkat(at->walker->descent.directory, at->name, entry->target,
+                       ENTRY_PATH_BYTES + 1) >= 0)
+            break;
         if (errno == EINVAL) return fail_changing(at->walker, error);
         return fail_reading(at->walker, error);
     }
     return true;
 }
 
-static bool walk_directory(struct walker *walker, int directory, unsigned marks, GError **error);
+static bool walk_directory(struct walker *walker, unsigned marks, GError **error);
 
 static bool descend(const struct found *found, GError **error)
 {
     const struct walk_position *at = found->position;
     int directory = open_entry(at, error);
     if (directory < 0) return false;
-    bool done = walk_directory(at->walker, directory, found->marks, error);
-    close(directory);
+    struct walker *walker = at->walker;
+    const struct descent_step step = descent_enter(&walker->descent, directory);
+    bool done = walk_directory(walker, found->marks, error);
+    if (!descent_leave(&walker->descent, step)) return done && fail_reading(walker, error);
     lock_again(at);
     return done;
 }
@@ -291,8 +298,8 @@ static bool descend(const struct found *found, GError **error)
 static bool visit(const struct found *found, GError **error)
 {
     struct walker *walker = found->position->walker;
-    if (!entry_totals_add(&walker->totals, &found->entry, found->size_bytes,
-                          walker->walk->max_bytes, error))
+    if (!entry_totals_add(&walker->totals, &found->entry, found->size_bytes, LIMIT_FILES_BYTES,
+                          error))
         return false;
     if (walker->walk->visit != NULL) {
         if (!walker->walk->visit(found, walker->walk->data, error)) return false;
@@ -308,14 +315,14 @@ static int watch_entry(struct walk_position *at)
     const struct walker *walker = at->walker;
     struct file_watch *watch = walker->walk->watch;
     const struct statx *status = &at->status;
-    if (read_status(at->parent, at->name, &at->status) != 0) return -1;
+    if (read_status(at->walker->descent.directory, at->name, &at->status) != 0) return -1;
     if (watch == NULL || is_mount_point(walker, status)) return 0;
     /* A subvolume of btrfs repeats the inode numbers of others. */
     if (!is_same_device(status, &walker->top)) file_watch_abandon(watch);
-    if (!file_watch_add(watch, at->parent, at->name, walker->path->str, status->stx_ino,
-                        S_ISDIR(status->stx_mode)))
+    if (!file_watch_add(watch, at->walker->descent.directory, at->name, walker->path->str,
+                        status->stx_ino, S_ISDIR(status->stx_mode)))
         return 0;
-    return read_status(at->parent, at->name, &at->status);
+    return read_status(at->walker->descent.directory, at->name, &at->status);
 }
 
 /* Some file systems have only whole seconds if they were made with small inodes. */
@@ -327,10 +334,10 @@ static bool has_reliable_times(const struct walker *walker, const struct statx *
            walker->reliable_ns;
 }
 
-static bool walk_entry(struct walker *walker, int parent, const char *name, unsigned parent_marks,
+static bool walk_entry(struct walker *walker, const char *name, unsigned parent_marks,
                        GError **error)
 {
-    struct walk_position at = {.walker = walker, .parent = parent, .name = name};
+    struct walk_position at = {.walker = walker, .name = name};
     const struct statx *status = &at.status;
     if (!check_cancelled(walker, error)) return false;
     if (is_excluded(walker)) return true;
@@ -355,11 +362,11 @@ static bool walk_entry(struct walker *walker, int parent, const char *name, unsi
     return ok;
 }
 
-static bool walk_directory(struct walker *walker, int directory, unsigned marks, GError **error)
+static bool walk_directory(struct walker *walker, unsigned marks, GError **error)
 {
     g_autoptr(GPtrArray) names = g_ptr_array_new_with_free_func(g_free);
     if ((marks & MARK_TREE) == 0) list_marked(walker, names);
-    else if (!list_names(walker, directory, names, error)) return false;
+    else if (!list_names(walker, walker->descent.directory, names, error)) return false;
     size_t length = walker->path->len;
     const char *previous = "";
     EACH_POINTER (const char, name, names) {
@@ -368,7 +375,7 @@ static bool walk_directory(struct walker *walker, int directory, unsigned marks,
         previous = name;
         if (length > 0) g_string_append_c(walker->path, '/');
         g_string_append(walker->path, name);
-        if (!walk_entry(walker, directory, name, marks, error)) return false;
+        if (!walk_entry(walker, name, marks, error)) return false;
         g_string_truncate(walker->path, length);
     }
     return true;
@@ -385,14 +392,15 @@ uint64_t file_times_reliable_ns(int directory)
     return file_system_is_local(directory) ? now_ns : now_ns - MIN(now_ns, COARSEST_NS);
 }
 
-static bool walk_top(struct walker *walker, int top, GError **error)
+static bool walk_top(struct walker *walker, GError **error)
 {
+    int top = walker->descent.directory;
     if (read_status(top, "", &walker->top) != 0) return fail_reading(walker, error);
     /* It can still be listed, and would look empty. */
     if (walker->top.stx_nlink == 0)
         return error_set(error, ERROR_NOT_FOUND, "the directory has been removed");
     walker->reliable_ns = file_times_reliable_ns(top);
-    return walk_directory(walker, top, marks_of(walker), error);
+    return walk_directory(walker, marks_of(walker), error);
 }
 
 bool file_walk_run(int directory, const struct file_walk *walk, GError **error)
@@ -403,5 +411,6 @@ bool file_walk_run(int directory, const struct file_walk *walk, GError **error)
     /* Opened again, because a listing moves the offset. */
     autoclose int top = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (top < 0) return fail_reading(&walker, error);
-    return walk_top(&walker, top, error);
+    walker.descent = (struct descent){.directory = top};
+    return walk_top(&walker, error);
 }

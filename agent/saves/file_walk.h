@@ -24,7 +24,6 @@ struct found {
 };
 
 struct file_walk {
-    uint64_t max_bytes;
     /* As from file_watch_take. Only these paths and the directories above them are visited. NULL
      * stands for everything. */
     GTree *marks;

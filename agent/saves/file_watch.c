@@ -2,6 +2,7 @@
 #include "lib/base/each.h"
 #include "lib/base/lock_scope.h"
 #include "lib/base/threads/background.h"
+#include "lib/base/threshold.h"
 #include "lib/pack/entry_stream.h"
 #include <errno.h>
 #include <linux/magic.h>
@@ -241,6 +242,13 @@ void file_watch_free(struct file_watch *watch)
     g_free(watch);
 }
 
+/* With the mutex. Whether it could add a watch if it had `more` than now. */
+static bool has_room(const struct file_watch *watch, uint64_t more)
+{
+    return threshold_allows(g_hash_table_size(watch->inodes) + more,
+                            g_hash_table_size(watch->watcher->watched) + more, watch->inodes_max);
+}
+
 /* With the mutex. A comparison in progress may rely on the marks, so only the next one is told. */
 static void go_blind(struct file_watch *watch, bool is_crowded)
 {
@@ -297,8 +305,7 @@ bool file_watch_add(struct file_watch *watch, int parent, const char *name, cons
     }
     g_autofree char *reachable = g_strdup_printf("/proc/self/fd/%d/%s", parent, name);
     LOCK_SCOPE(&watcher->mutex);
-    bool is_crowded = g_hash_table_size(watcher->watched) >= watch->inodes_max &&
-                      !g_hash_table_contains(watch->inodes, &inode);
+    bool is_crowded = !has_room(watch, 0) && !g_hash_table_contains(watch->inodes, &inode);
     if (is_crowded || !start(watcher)) {
         go_blind(watch, true);
         return false;
@@ -378,9 +385,7 @@ static void take_marks(struct file_watch *watch)
     if (watch->state != WATCH_ACTIVE || watch->overflows != watcher->overflows)
         file_watch_mark_all(watch);
     watch->overflows = watcher->overflows;
-    if (watch->state != WATCH_CROWDED ||
-        g_hash_table_size(watcher->watched) + watch->wanted_count > watch->inodes_max)
-        return;
+    if (watch->state != WATCH_CROWDED || !has_room(watch, watch->wanted_count)) return;
     watch->state = WATCH_ACTIVE;
     watcher->blind_count--;
 }

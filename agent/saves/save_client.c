@@ -30,16 +30,22 @@
 #define BUFFER_BYTES (128L * 1024)
 #define TEXT_BYTES_MAX (LIMIT_BUNDLE_SAVES * 1024)
 #define SHARED_BYTES_MAX (LIMIT_BUNDLE_BYTES / 3) /* of an object that waits for others */
+#define TINY_BYTES_MAX (32 * 1024)                /* of an object that waits for no larger one */
 #define POLL_US 200000                            /* between looks at `cancelled` */
+
+/* Saves that share requests, of which one is in progress at a time. */
+struct line {
+    GQueue waiting; /* struct save that no request has taken yet */
+    bool is_sending;
+};
 
 struct save_client {
     char *node;
     struct tls_watch *tls;
     GMutex mutex;
-    GSList *idle;    /* CURL handles with their connections, the last used first */
-    char *leader;    /* the server that last answered a save; may be NULL */
-    GQueue waiting;  /* struct save that no request has taken yet */
-    bool is_sending; /* a request with small saves is in progress */
+    GSList *idle; /* CURL handles with their connections, the last used first */
+    char *leader; /* the server that last answered a save; may be NULL */
+    struct line tiny, small;
 };
 
 /* It is on the stack of the thread that waits for it. */
@@ -419,17 +425,17 @@ static void send_saves(struct save_client *client, const GPtrArray *saves)
 }
 
 /* With the mutex: takes the first waiting saves that fit one request. */
-static GPtrArray *take_waiting(struct save_client *client)
+static GPtrArray *take_waiting(struct line *line)
 {
     GPtrArray *saves = g_ptr_array_new();
-    uint64_t bytes = 0, era_id = ((struct save *)client->waiting.head->data)->request->era_id;
-    for (struct save *save; (save = g_queue_peek_head(&client->waiting)) != NULL;) {
+    uint64_t bytes = 0, era_id = ((struct save *)line->waiting.head->data)->request->era_id;
+    for (struct save *save; (save = g_queue_peek_head(&line->waiting)) != NULL;) {
         bytes += save->commit.object_bytes;
         if (saves->len == LIMIT_BUNDLE_SAVES || bytes > LIMIT_BUNDLE_BYTES ||
             save->request->era_id != era_id)
             break;
         save->stage = SAVE_TAKEN;
-        g_ptr_array_add(saves, g_queue_pop_head(&client->waiting));
+        g_ptr_array_add(saves, g_queue_pop_head(&line->waiting));
     }
     return saves;
 }
@@ -437,31 +443,33 @@ static GPtrArray *take_waiting(struct save_client *client)
 /* The thread of the first waiting save sends the next request. */
 static void send_together(struct save_client *client, struct save *save)
 {
+    struct line *line =
+        save->commit.object_bytes <= TINY_BYTES_MAX ? &client->tiny : &client->small;
     LOCK_SCOPE(&client->mutex);
-    g_queue_push_tail(&client->waiting, save);
+    g_queue_push_tail(&line->waiting, save);
     while (save->stage != SAVE_ANSWERED) {
         if (save->stage == SAVE_WAITING && *save->request->cancelled) {
-            g_queue_remove(&client->waiting, save);
+            g_queue_remove(&line->waiting, save);
             error_set(&save->error, ERROR_AGAIN, "the transfer was interrupted");
             break;
         }
-        if (client->is_sending || g_queue_peek_head(&client->waiting) != save) {
+        if (line->is_sending || g_queue_peek_head(&line->waiting) != save) {
             g_cond_wait_until(&save->changed, &client->mutex, g_get_monotonic_time() + POLL_US);
             continue;
         }
-        g_autoptr(GPtrArray) saves = take_waiting(client);
-        client->is_sending = true;
+        g_autoptr(GPtrArray) saves = take_waiting(line);
+        line->is_sending = true;
         g_mutex_unlock(&client->mutex);
         send_saves(client, saves);
         g_mutex_lock(&client->mutex);
-        client->is_sending = false;
+        line->is_sending = false;
         EACH_POINTER (struct save, answered, saves) {
             answered->stage = SAVE_ANSWERED;
             g_cond_signal(&answered->changed);
         }
     }
-    struct save *next = g_queue_peek_head(&client->waiting);
-    if (next != NULL && !client->is_sending) g_cond_signal(&next->changed);
+    struct save *next = g_queue_peek_head(&line->waiting);
+    if (next != NULL && !line->is_sending) g_cond_signal(&next->changed);
 }
 
 /* `save` has what is particular to it. */

@@ -7,9 +7,9 @@
 #include <stdint.h>
 
 /* Of the changes, not of the directory. Small saves are sent together. */
-enum save_size { SAVE_NONE, SAVE_SMALL, SAVE_MEDIUM, SAVE_LARGE, SAVE_SIZES };
-/* A capture that has to read much is not small either, because few children can be frozen at once.
- */
+enum save_size { SAVE_NONE, SAVE_SMALL, SAVE_LONG_READ, SAVE_MEDIUM, SAVE_LARGE, SAVE_SIZES };
+/* A capture that reads much for a small change is a SAVE_LONG_READ until it ends, because few
+ * children can be frozen at once. It thus waits for no upload of a larger one. */
 enum save_size save_size_of(uint64_t changed_bytes, uint64_t read_bytes);
 
 /* Zero it. */

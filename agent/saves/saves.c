@@ -198,6 +198,7 @@ static void on_timer(void *data)
     uint64_t now_ms = clock_boot_ms();
     saves->next_turn_ms = now_ms + 1;
     save_waiters_finish(g_steal_pointer(&saves->refused), "its files are not saved on this node");
+    if (saves->queue_review_ms <= now_ms) copy_review_queues(saves);
     for (unsigned count = 0; count < COPIES_PER_TURN; count++) {
         GTreeNode *first = g_tree_node_first(saves->due);
         struct copy *copy = first != NULL ? g_tree_node_key(first) : NULL;
@@ -332,6 +333,7 @@ struct saves *saves_open(struct saves_options options, GError **error)
     struct saves *saves = g_new0(struct saves, 1);
     saves->options = options;
     saves->node = node_new(&options);
+    saves->queue_review_ms = COPY_NOT_DUE;
     saves->era_id = options.identity->era_id;
     saves->copies = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, copy_free);
     saves->due = g_tree_new(copy_compare_due);
@@ -400,6 +402,7 @@ void saves_close(struct saves *saves)
 void saves_free(struct saves *saves)
 {
     if (saves == NULL) return;
+    g_list_free(saves->indexes.holders);
     g_tree_destroy(saves->due);
     g_hash_table_unref(saves->copies);
     copy_node_unref(saves->node);

@@ -32,6 +32,8 @@ struct saves_options {
     void *data;
     /* saves_show or saves_hold_end has another result for this child. */
     void (*changed)(const char *name, void *data);
+    /* The child is the largest holder of something that has run out; `text` says what. */
+    void (*exceeded)(const char *name, const char *text, void *data);
     /* An operation has ended, so saves_are_complete may have become true. */
     void (*progressed)(void *data);
 };

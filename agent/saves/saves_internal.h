@@ -43,6 +43,7 @@ struct copy {
     uint64_t due_ms;       /* in COPY_IDLE; see copy_set_due */
     uint64_t retry_ms;     /* in COPY_FLUSHING: when the failed save is repeated */
     GList queue_link;      /* in COPY_QUEUED */
+    uint64_t pooled_bytes; /* its part of saves->indexes.bytes */
     GList cache_link;      /* in saves->cached while `data` is set */
 
     struct start_wait *start;    /* NULL: no start is waiting */
@@ -103,6 +104,13 @@ struct saves {
     struct job_pool *starts, *uploads, *removers;
     struct save_lane lanes[LANES];
     GQueue queued[SAVE_SIZES]; /* struct copy in COPY_QUEUED, by the slot that they wait for */
+    uint64_t queue_review_ms;  /* when to look for long waits in them, or COPY_NOT_DUE */
+    struct {
+        GList *holders; /* struct copy with pooled_bytes */
+        uint64_t bytes;
+        unsigned turns; /* jobs that have one */
+        GQueue queued;  /* struct copy in COPY_QUEUED that wait for one */
+    } indexes;
     struct save_counts counts;
     struct {
         struct deadline next;
@@ -164,7 +172,20 @@ void sweep_resume(struct saves *saves);
 /* Reports the copy soon, or else when its child has left the node. */
 void sweep_add(struct copy *copy);
 
+/* index_pool.c */
+/* The largest index that a job may read without a turn. */
+uint64_t index_pool_room_bytes(const struct saves *saves);
+/* Gives the copy's job a turn, and returns true, if one is free. */
+bool index_pool_take_turn(struct copy *copy);
+/* Call it after each step of the copy's job. */
+void index_pool_count(struct copy *copy);
+/* Call it when the copy has become idle, and has what it keeps of the memory of its `job`. Ends the
+ * job's turn, and frees indexes. */
+void index_pool_settle(struct copy *copy, struct copy_job *job);
+
 /* copy_operations.c */
+/* Names the largest holder of the slots for which a save has been waiting for long. */
+void copy_review_queues(struct saves *saves);
 /* Begins the next operation of an idle copy that is due, or sets its due time. May free it. */
 void copy_advance(struct copy *copy);
 /* Makes the current operation end soon. */

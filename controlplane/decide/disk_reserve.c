@@ -1,6 +1,8 @@
 #include "controlplane/decide/disk_reserve.h"
 #include <glib.h>
 
+#define REPEAT_MS 120000 /* within which a node repeats a save */
+
 uint64_t disk_reserve_bytes(int64_t configured, uint64_t total_bytes, uint64_t snapshot_bytes)
 {
     if (configured == 0) return 0;
@@ -27,6 +29,12 @@ uint64_t disk_reserve_for_object(uint64_t reserve_bytes, enum object_purpose pur
     return reserve_bytes / 4 * quarters[purpose];
 }
 
+/* At its largest, it ends where the backups have given way. */
+uint64_t disk_margin_for_holder(uint64_t reserve_bytes, uint64_t held_bytes)
+{
+    return MIN(held_bytes / 2, reserve_bytes / 2);
+}
+
 uint64_t disk_reserve_for_backups(uint64_t reserve_bytes)
 {
     return reserve_bytes / 4 * 10;
@@ -41,6 +49,14 @@ static uint64_t full_below_bytes(uint64_t reserve_bytes, enum object_purpose pur
 bool disk_is_full_for_files(bool was, uint64_t reserve_bytes, uint64_t free_bytes)
 {
     return is_below(was, full_below_bytes(reserve_bytes, FOR_SAVE), free_bytes);
+}
+
+struct refused_object disk_refusal_after(struct refused_object previous, struct refused_object next)
+{
+    if (previous.stage == REFUSAL_FIRST || previous.purpose != FOR_SAVE ||
+        next.purpose != FOR_SAVE || next.at_ms >= previous.at_ms + REPEAT_MS)
+        return next;
+    return (struct refused_object){FOR_SAVE, 2 * next.bytes, next.at_ms, REFUSAL_REPEATED};
 }
 
 bool disk_would_refuse_again(struct refused_object object, uint64_t reserve_bytes,

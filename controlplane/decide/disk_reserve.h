@@ -37,6 +37,9 @@ enum object_purpose {
 /* Such an object must leave this much free. If objects could fill the disk down to the reserve, the
  * next entry of the log would make the leader refuse writes. */
 uint64_t disk_reserve_for_object(uint64_t reserve_bytes, enum object_purpose purpose);
+/* What the save of a child whose files have `held_bytes` must leave free besides that. The largest
+ * children are thus refused first, while small ones can still save. */
+uint64_t disk_margin_for_holder(uint64_t reserve_bytes, uint64_t held_bytes);
 /* Backups on the same disk must leave this much free, so that they give way before saves do. */
 uint64_t disk_reserve_for_backups(uint64_t reserve_bytes);
 /* Whether there is hardly any room for saved files, with hysteresis if that `was` so before. */
@@ -47,7 +50,16 @@ struct refused_object {
     enum object_purpose purpose;
     uint64_t bytes; /* its size, as far as that is known; 0: none has been refused */
     uint64_t at_ms;
+    enum {
+        REFUSAL_FIRST,
+        REFUSAL_SEEMS_OVER, /* the object has since seemed to fit */
+        REFUSAL_REPEATED,   /* although it had; `bytes` counts it twice */
+    } stage;
 };
+/* What to remember if `next` is refused after `previous`. A node on the same disk holds a copy of
+ * the object only while it sends that, so the disk seems to have room between its attempts. */
+struct refused_object disk_refusal_after(struct refused_object previous,
+                                         struct refused_object next);
 /* A key that is too large for every server moves the leadership once around in this time. */
 #define REFUSED_OBJECT_MS 3600000
 /* Whether it was refused within REFUSED_OBJECT_MS, and would be refused again. */

@@ -168,7 +168,8 @@ bool bucket_put(const struct bucket *bucket, const struct object_name *name,
     if (file->size <= BUCKET_OBJECT_BYTES_MAX)
         return put_key(bucket, object_text_of(name).text, file, error);
     return error_set(error, ERROR_TOO_LARGE,
-                     "the compressed files exceed 5 GiB, which is the limit for a bucket");
+                     "the compressed files exceed 5 GiB, which is the limit for a bucket; delete "
+                     "files, or list them in saves.exclude");
 }
 
 bool bucket_get(const struct bucket *bucket, const struct object_name *name, uint64_t first_bytes,

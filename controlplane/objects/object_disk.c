@@ -2,6 +2,7 @@
 #include "controlplane/objects/object_bundle.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/disk_space.h"
 #include "lib/base/files/memory_file.h"
 #include "lib/base/files/new_file.h"
@@ -112,6 +113,12 @@ void object_disk_close(struct object_disk *disk)
     g_free(disk->folder);
     g_free(disk->temporary_folder);
     g_free(disk);
+}
+
+bool object_disk_has_space(const struct object_disk *disk, uint64_t bytes)
+{
+    autoclose int folder = open(disk->folder, O_PATH | O_CLOEXEC);
+    return folder < 0 || disk_has_space(folder, bytes);
 }
 
 static int create_temporary(const struct object_disk *disk, char **path)

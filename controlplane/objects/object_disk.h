@@ -36,6 +36,8 @@ struct object_disk;
 struct object_disk *object_disk_open(const char *folder);
 void object_disk_close(struct object_disk *disk);
 
+/* Whether its file system has so much free; true if that is unknown. */
+bool object_disk_has_space(const struct object_disk *disk, uint64_t bytes);
 /* Creates a temporary file. NULL with an error. */
 struct object_file *object_disk_create(struct object_disk *disk, uint64_t reserve_bytes,
                                        GError **error);

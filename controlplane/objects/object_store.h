@@ -50,10 +50,10 @@ struct object_upload *object_upload_open_blob(struct object_store *store, const 
                                               GError **error);
 /* Like object_upload_open, for the saves of different children, whose objects are then stored
  * together. It does not block. A save is refused while the child's files are being replaced, and
- * the call fails only if all are refused. */
+ * the call fails only if all are refused. `expected_bytes` is the size of the objects. */
 struct object_upload *object_upload_open_saves(struct object_store *store,
                                                Brood__FilesCopy *const *copies, size_t count,
-                                               GError **error);
+                                               uint64_t expected_bytes, GError **error);
 /* Ends one of these objects, and begins the next. */
 bool object_upload_next(struct object_upload *upload, GError **error);
 /* Why the save at this position must not be committed now, or NULL. Borrowed. It is final once the

@@ -43,6 +43,7 @@ struct object_upload {
     struct part *parts;
     size_t count, position;    /* the part that is being written */
     Brood__BundleIndex *index; /* of the parts before it */
+    uint64_t expected_bytes;   /* of all parts; 0: unknown */
     uint64_t part_start;       /* its offset in the file */
     struct era era;
     bool is_replacing;            /* it is in store->replaced */
@@ -402,6 +403,31 @@ static void number_part(const struct object_upload *upload, const struct state *
         part->base_id = g_array_index(chain, Brood__ChainLink, chain->len - 1).object_id;
 }
 
+/* The size of the files is the node's claim, so the object's own size counts too. */
+static uint64_t margin_of(const struct object_upload *upload, const struct part *part,
+                          uint64_t object_bytes)
+{
+    if (!makes_versions(upload) || upload->view->bucket != NULL) return 0;
+    return disk_margin_for_holder(upload->view->status.disk.reserve_bytes,
+                                  MAX(part->copy->links[0]->whole_bytes, object_bytes));
+}
+
+static uint64_t save_reserve_of(const struct object_upload *upload)
+{
+    return disk_reserve_for_object(upload->view->status.disk.reserve_bytes, FOR_SAVE);
+}
+
+/* The parts of a bundle are judged before they are written, so that each is refused by itself. */
+static void check_room(const struct object_upload *upload, struct part *part)
+{
+    uint64_t margin_bytes = margin_of(upload, part, 0);
+    if (margin_bytes <= LIMIT_BUNDLE_BYTES ||
+        object_disk_has_space(upload->store->disk, save_reserve_of(upload) + margin_bytes))
+        return;
+    refuse(part, "the server's disk is full");
+    server_status_set_refused(upload->store->plane->status, FOR_SAVE, margin_bytes);
+}
+
 static void describe_parts(struct object_upload *upload)
 {
     const struct state *state = shared_state_read(upload->store->plane->state);
@@ -411,8 +437,10 @@ static void describe_parts(struct object_upload *upload)
         if (makes_versions(upload)) number_part(upload, state, part);
     }
     shared_state_done(upload->store->plane->state);
-    EACH_IN (struct part, part, upload->parts, upload->count)
+    EACH_IN (struct part, part, upload->parts, upload->count) {
         if (upload->view->bucket == NULL && part->base_id != 0) check_base(part, upload);
+        if (upload->count > 1) check_room(upload, part);
+    }
 }
 
 static uint64_t written_bytes(const struct object_upload *upload)
@@ -478,9 +506,12 @@ struct object_upload *object_upload_open(struct object_store *store, const Brood
 
 struct object_upload *object_upload_open_saves(struct object_store *store,
                                                Brood__FilesCopy *const *copies, size_t count,
-                                               GError **error)
+                                               uint64_t expected_bytes, GError **error)
 {
-    return open_parts(store, UPLOAD_SAVES, (const Brood__FilesCopy *const *)copies, count, error);
+    struct object_upload *upload =
+        open_parts(store, UPLOAD_SAVES, (const Brood__FilesCopy *const *)copies, count, error);
+    if (upload != NULL) upload->expected_bytes = expected_bytes;
+    return upload;
 }
 
 bool object_upload_next(struct object_upload *upload, GError **error)
@@ -521,12 +552,15 @@ static bool flush(struct object_upload *upload, GError **error)
     uint64_t size = upload->file->size + upload->sealed->len;
     if (size > OBJECT_BYTES_MAX)
         return error_set(error, ERROR_TOO_LARGE, "the files are too large to be stored");
+    uint64_t margin_bytes = upload->count == 1 ? margin_of(upload, upload->parts, size) : 0;
+    if (margin_bytes > 0) upload->file->reserve_bytes = save_reserve_of(upload) + margin_bytes;
     GError *failure = NULL;
     if (!object_file_append(upload->file, upload->sealed->data, upload->sealed->len, &failure)) {
         /* The size of a push may be unknown, and its client repeats it only a few times. */
         if (error_is(failure, ERROR_NO_SPACE))
-            server_status_set_refused(upload->store->plane->status, purpose,
-                                      purpose == FOR_PUSH ? 2 * size : size);
+            server_status_set_refused(
+                upload->store->plane->status, purpose,
+                purpose == FOR_PUSH ? 2 * size : MAX(size, upload->expected_bytes) + margin_bytes);
         g_propagate_error(error, failure);
         return false;
     }

@@ -31,7 +31,6 @@ children:
   - name: dump
     schedule: "30 2 * * *"
     files: saved  # so the dump is on all servers, and in every backup of the cluster
-    saves: {max_size: 4G}
     cwd: ${BROOD_DATA_DIR}
     command: [sh, -ec, 'pg_dump --no-owner --file new.sql; mv new.sql shop.sql']
     env: {PGHOST: "${db_host}", PGUSER: postgres}

@@ -40,6 +40,7 @@ lib_base_libbase_a_SOURCES = \
 	lib/base/files/autoclose.h \
 	lib/base/files/descriptor_passing.c lib/base/files/descriptor_passing.h \
 	lib/base/files/descriptor_table.h \
+	lib/base/files/descent.h \
 	lib/base/files/disk_space.h \
 	lib/base/files/user_quotas.c lib/base/files/user_quotas.h \
 	lib/base/files/tenancy.c lib/base/files/tenancy.h \

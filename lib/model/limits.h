@@ -187,7 +187,7 @@
 #define LIMIT_BLOB_TRANSFERS 64 /* in progress on one server: a buffer and a file each */
 
 /* Saved files (docs/guides/files.md). */
-#define LIMIT_FILES_BYTES (UINT64_C(16) << 30) /* as the maximum of saves.max_size_bytes */
+#define LIMIT_FILES_BYTES (UINT64_C(16) << 30) /* whatever limits.disk says */
 #define LIMIT_FILES_ENTRIES 200000
 #define LIMIT_FILES_LENGTH_BYTES (UINT64_C(1) << 43) /* of all files, with their holes */
 #define LIMIT_FILES_LINKS                                                                          \

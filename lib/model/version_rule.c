@@ -132,7 +132,8 @@ static bool is_reserved(const struct version_list *list, const enum standing *st
 }
 
 /* What checkpoints and held versions take besides the newest one is not charged to the others, as
- * long as it fits into the space once more. */
+ * long as it fits into the space once more. However large the newest one is, it leaves the others
+ * half of the space, so that one upload does not cost a child its history. */
 static uint64_t extend_space(struct version_list *list, const enum standing *standings,
                              uint64_t space_bytes)
 {
@@ -145,8 +146,23 @@ static uint64_t extend_space(struct version_list *list, const enum standing *sta
     uint64_t reserved_bytes = version_list_used_bytes(list);
     for (size_t at = 1; at < list->versions->len; at++)
         version_list_at(list, at)->is_dropped = false;
-    return MAX(space_bytes, newest_bytes) +
+    return MAX(space_bytes, newest_bytes + space_bytes / 2) +
            MIN(space_bytes, reserved_bytes - MIN(reserved_bytes, newest_bytes));
+}
+
+/* The files of a child that was above its limit would otherwise displace all that are older, and
+ * then give way too. */
+static void drop_oversized(struct version_list *list, const struct version_rule *rule)
+{
+    g_autofree enum standing *standings = find_standings(list, rule);
+    uint64_t files_bytes = extend_space(list, standings, rule->files_bytes);
+    if (!exceeds_files_space(list, files_bytes)) return;
+    for (size_t at = 1; at < list->versions->len; at++) {
+        struct listed_version *listed = version_list_at(list, at);
+        listed->is_dropped = listed->version.size_bytes > files_bytes &&
+                             has_other_files(list, at) && !is_reserved(list, standings, at);
+    }
+    version_list_compact(list);
 }
 
 /* The oldest versions give way, as far as they have a part in what is exceeded. */
@@ -183,6 +199,7 @@ static void apply_rule(struct version_list *list, const struct version_rule *rul
 {
     if (!must_keep_all(list)) {
         drop_expired(list, rule);
+        drop_oversized(list, rule);
         make_space(list, rule, false);
         make_space(list, rule, true);
     }

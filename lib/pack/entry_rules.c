@@ -17,16 +17,8 @@ static bool fail_size(uint64_t max_bytes, GError **error)
     struct size_text limit = size_text(max_bytes);
     if (max_bytes % MIB != 0)
         g_snprintf(limit.text, sizeof limit.text, "%" PRIu64 " bytes", max_bytes);
-    return error_set(error, ERROR_TOO_LARGE, "the files are larger than %s (saves.max_size)",
-                     limit.text);
-}
-
-static unsigned depth_of(const char *path)
-{
-    unsigned depth = 1;
-    for (const char *at = path; *at != '\0'; at++)
-        depth += *at == '/';
-    return depth;
+    return error_set(error, ERROR_TOO_LARGE, "the files are larger than %s%s", limit.text,
+                     max_bytes < LIMIT_FILES_BYTES ? " (limits.disk)" : "");
 }
 
 void entry_totals_count(struct entry_totals *totals, const struct entry *entry, uint64_t size_bytes,
@@ -58,9 +50,6 @@ bool entry_totals_add(struct entry_totals *totals, const struct entry *entry, ui
                       uint64_t max_bytes, GError **error)
 {
     if (!entry_check(entry, error)) return false;
-    if (depth_of(entry->path) > ENTRY_DEPTH_MAX)
-        return error_set(error, ERROR_TOO_LARGE, "'%s' is more than %d levels deep",
-                         printable(entry->path).text, ENTRY_DEPTH_MAX);
     entry_totals_count(totals, entry, size_bytes, 1);
     return entry_totals_check(totals, max_bytes, error);
 }

@@ -5,7 +5,6 @@
 
 #include "lib/pack/entry_stream.h"
 
-#define ENTRY_DEPTH_MAX 128 /* names in a path; as deep as ownership.h goes */
 #define ENTRY_NAMES_BYTES                                                                          \
     (UINT64_C(64) << 20) /* of all paths and targets, which stay in memory                         \
                           */
@@ -19,7 +18,8 @@ struct entry_totals {
 /* Counts an entry that occupies `size_bytes`, with a `sign` of 1; or with -1, takes it back. */
 void entry_totals_count(struct entry_totals *totals, const struct entry *entry, uint64_t size_bytes,
                         int sign);
-/* Reports a limit as ERROR_TOO_LARGE, in words for users. `max_bytes` is saves.max_size. */
+/* Reports a limit as ERROR_TOO_LARGE, in words for users. A `max_bytes` below
+ * LIMIT_FILES_BYTES is limits.disk. */
 bool entry_totals_check(const struct entry_totals *totals, uint64_t max_bytes, GError **error);
 /* Validates an entry other than ENTRY_END and ENTRY_REMOVED, and then does both. */
 bool entry_totals_add(struct entry_totals *totals, const struct entry *entry, uint64_t size_bytes,

@@ -31,7 +31,7 @@ bool restore_refuse_unheld(const struct child_record *child, struct fault *fault
 {
     fault_set(fault, FAULT_CONFLICT, "/abandon_data",
               "the present data of '%s' cannot be kept: the versions that were replaced within the "
-              "last day are too many, or would take more than twice saves.max_size",
+              "last day are too many, or would take more than twice limits.disk",
               child->name);
     return fault_advise(fault, ADVICE_ABANDON_DATA, NULL, NULL);
 }

@@ -221,15 +221,16 @@ static ProtobufCBinaryData copy_bytes(const struct spec *spec)
     return (ProtobufCBinaryData){spec->size, g_memdup2(spec->packed, spec->size)};
 }
 
-static void warn_of_deletions(Brood__PlanStep *step, const struct spec *from, const struct spec *to)
+static void warn_of_deletions(Brood__PlanStep *step, const struct spec *from, const struct spec *to,
+                              bool is_key)
 {
     if (to->rare->keep_ms < from->rare->keep_ms)
         MESSAGE_APPEND(step, warnings,
                        g_strdup("versions that are older than the new saves.keep will be deleted"));
-    if (from->saved && to->saved && to->rare->max_size_bytes < from->rare->max_size_bytes)
+    if (from->saved && to->saved && spec_files_space(to, is_key) < spec_files_space(from, is_key))
         MESSAGE_APPEND(
             step, warnings,
-            g_strdup("earlier versions that exceed the new saves.max_size will be deleted"));
+            g_strdup("earlier versions that exceed the new limits.disk will be deleted"));
     if (!from->saved && to->service == NULL) return;
     message_autofree Brood__ChildSpec *before = spec_unpack(from), *after = spec_unpack(to);
     int64_t expired_ms = spec_on_demand(before)->expire_ms,
@@ -248,9 +249,10 @@ static void warn_of_deletions(Brood__PlanStep *step, const struct spec *from, co
                     pattern));
 }
 
-void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before, const struct spec *after)
+void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before, const struct spec *after,
+                         bool is_key)
 {
-    warn_of_deletions(step, before, after);
+    warn_of_deletions(step, before, after, is_key);
     MESSAGE_SET(step, before, copy_bytes(before));
     MESSAGE_SET(step, after, copy_bytes(after));
 }

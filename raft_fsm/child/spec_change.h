@@ -21,9 +21,10 @@ void plan_update(const struct state *state, const struct child_record *old,
                  Brood__PlanStep *step);
 /* The caller fills in the other fields. */
 Brood__PlanStep *plan_step_new(const char *name, const char *action);
-/* Stores copies of both specs, from which the response's diff is computed. */
-void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before,
-                         const struct spec *after);
+/* Stores copies of both specs, from which the response's diff is computed. `is_key`: they are
+ * those of an on-demand service. */
+void plan_step_set_specs(Brood__PlanStep *step, const struct spec *before, const struct spec *after,
+                         bool is_key);
 
 /* Like spec_needs_restart, except that new secrets alone are no reason to run a job again. */
 bool spec_is_new_work(const Brood__ChildSpec *before, const Brood__ChildSpec *after);

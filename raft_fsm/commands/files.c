@@ -223,11 +223,11 @@ static bool check_source(const Brood__ReplaceFiles *command, const struct spec *
     bool has_origin = command->origin == ORIGIN(UPLOAD) || command->origin == ORIGIN(COPY);
     if (!has_origin || command->files_id == 0)
         return fault_set(fault, FAULT_INVALID, "", "the new files have not been stored");
-    message_autofree Brood__ChildSpec *message = spec_unpack(spec);
-    if (command->size_bytes > spec_saves(message)->max_size_bytes)
+    uint64_t max_bytes = spec_files_space(spec, strchr(command->name, '/') != NULL);
+    if (command->size_bytes > max_bytes)
         return fault_set(fault, FAULT_LIMIT, "",
-                         "the files have %" PRIu64 " bytes, but saves.max_size of '%s' is %" PRIu64,
-                         command->size_bytes, command->name, spec_saves(message)->max_size_bytes);
+                         "the files have %" PRIu64 " bytes, but limits.disk of '%s' is %" PRIu64,
+                         command->size_bytes, command->name, max_bytes);
     return true;
 }
 

@@ -138,7 +138,7 @@ static void describe_spec(const struct workload *old, const struct spec *spec,
     const char *field;
     for (unsigned at = 0; (field = spec_next_change(before, after, &at)) != NULL;)
         add_change(step, field);
-    plan_step_set_specs(step, old->wanted->spec, spec);
+    plan_step_set_specs(step, old->wanted->spec, spec, old->wanted->count == COUNT_ON_DEMAND);
     if (!step->service) return; /* its child has this spec already */
     step->restarts = !old->stopped && spec_needs_restart(before, after);
     if (!step->restarts && spec_needs_reload(before, after)) MESSAGE_SET(step, reloads, true);

@@ -89,7 +89,9 @@ void change_preview(const struct state *state, const struct change *change,
         MESSAGE_SET(step, count, (uint32_t)revision_count(change->to));
     message_autofree Brood__ChildSpec *target = spec_unpack(revision_spec(change->to));
     step->privileged_field = g_strdup(spec_privileged_field(target));
-    if (exists) plan_step_set_specs(step, now->wanted->spec, revision_spec(change->to));
+    if (exists)
+        plan_step_set_specs(step, now->wanted->spec, revision_spec(change->to),
+                            now->wanted->count == COUNT_ON_DEMAND);
     bool may_have_states = spec->channel || spec->has_state;
     if (kind == ROLLOUT_KIND(ROLLBACK) && !exists && may_have_states && step->data == NULL)
         MESSAGE_APPEND(step, warnings, g_strdup("no stored state is kept for it"));

@@ -22,9 +22,10 @@
 /* Copies of the fields of a spec that decisions need, but that most specs leave at their defaults.
  */
 struct spec_rare {
-    uint64_t memory_bytes;            /* its limit; 0: none */
-    int64_t retain_ms;                /* -1: for ever */
-    uint64_t keep_ms, max_size_bytes; /* of saves */
+    uint64_t memory_bytes;                 /* its limit; 0: none */
+    int64_t retain_ms;                     /* -1: for ever */
+    uint64_t keep_ms;                      /* of saves */
+    uint64_t files_bytes, key_files_bytes; /* see spec_files_bytes */
     uint32_t retries, keep_runs;
     uint32_t wait_for_sleep_ms; /* of on_demand */
     uint32_t group_count;
@@ -69,6 +70,10 @@ DEFINE_RECORD_REF(spec_ref, struct spec)
 void spec_unref(struct spec *spec);
 typedef struct spec spec_scope;
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(spec_scope, spec_unref)
+static inline uint64_t spec_files_space(const struct spec *spec, bool is_key)
+{
+    return is_key ? spec->rare->key_files_bytes : spec->rare->files_bytes;
+}
 /* Unpacks the message. For message_free. The name in it may not be its child's: see
  * child_unpack_spec. */
 Brood__ChildSpec *spec_unpack(const struct spec *spec);

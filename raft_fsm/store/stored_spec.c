@@ -3,6 +3,7 @@
 #include "lib/base/compare.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
@@ -10,8 +11,11 @@
 #include "raft_fsm/store/records.h"
 #include <string.h>
 
-static const struct spec_rare usual_rare = {
-    .retain_ms = -1, .keep_ms = 604800000, .max_size_bytes = 1 << 30, .keep_runs = 10};
+static const struct spec_rare usual_rare = {.retain_ms = -1,
+                                            .keep_ms = 604800000,
+                                            .files_bytes = LIMIT_FILES_BYTES,
+                                            .key_files_bytes = 1 << 30,
+                                            .keep_runs = 10};
 
 /* With room for `size` packed bytes. */
 static struct spec *spec_alloc(const Brood__ChildSpec *message, size_t size)
@@ -51,7 +55,8 @@ static const struct spec_rare *rare_new(const Brood__ChildSpec *message)
 {
     struct spec_rare rare = {.retain_ms = message->has_retain_ms ? message->retain_ms : -1,
                              .keep_ms = (uint64_t)spec_saves(message)->keep_ms,
-                             .max_size_bytes = spec_saves(message)->max_size_bytes,
+                             .files_bytes = spec_files_bytes(message, false),
+                             .key_files_bytes = spec_files_bytes(message, true),
                              .retries = message->retries,
                              .keep_runs = message->keep_runs,
                              .group_count = (uint32_t)message->n_groups,

@@ -58,9 +58,9 @@ struct version_rule version_rule_without_limits(const struct state *state)
 }
 
 /* A spec without saved files says nothing about their space. */
-static uint64_t files_space_of(const struct spec *spec)
+static uint64_t files_space_of(const struct spec *spec, bool is_key)
 {
-    return spec->saved ? spec->rare->max_size_bytes : UINT64_MAX;
+    return spec->saved ? spec_files_space(spec, is_key) : UINT64_MAX;
 }
 
 /* The keys of a service share the servers' memory. Once their earlier states take as much as
@@ -84,7 +84,8 @@ static struct version_rule rule_of(const struct state *state, const struct workl
     const struct change *change = state_change_in(state, LAYER_RELEASE, workload->name);
     const struct spec *former = change != NULL && change->from != NULL ? change->from->spec : spec;
     rule.keep_ms = MAX(spec->rare->keep_ms, former->rare->keep_ms);
-    rule.files_bytes = MAX(files_space_of(spec), files_space_of(former));
+    bool is_key = workload->wanted->count == COUNT_ON_DEMAND;
+    rule.files_bytes = MAX(files_space_of(spec, is_key), files_space_of(former, is_key));
     rule.state_bytes = state_space_of(state, workload);
     return rule;
 }

@@ -301,7 +301,7 @@ bool copy_phase_may_follow(enum copy_phase from, enum copy_phase to)
         [COPY_SETTLING] = TO(IDLE),
         [COPY_CHECKING] = TO(IDLE) | TO(QUEUED),
         /* A final save needs no freeze. */
-        [COPY_QUEUED] = TO(IDLE) | TO(FREEZING) | TO(CAPTURING),
+        [COPY_QUEUED] = TO(IDLE) | TO(CHECKING) | TO(FREEZING) | TO(CAPTURING),
         [COPY_FREEZING] = TO(IDLE) | TO(CAPTURING),
         /* A capture that has outgrown its slot is repeated in a larger one. */
         [COPY_CAPTURING] = TO(IDLE) | TO(THAWING) | TO(UPLOADING) | TO(QUEUED),

@@ -142,7 +142,7 @@ enum copy_phase {
     COPY_PREPARING, /* for a start */
     COPY_SETTLING,  /* verifying a copy that was in use when the machine crashed */
     COPY_CHECKING,
-    COPY_QUEUED, /* it has changes, and waits until fewer saves of that size are in progress */
+    COPY_QUEUED, /* it waits for a slot for its changes, or for a turn to read its index */
     COPY_FREEZING,
     COPY_CAPTURING,
     COPY_THAWING,

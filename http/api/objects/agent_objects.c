@@ -133,7 +133,7 @@ static size_t begin_saves(struct saves *saves, const GByteArray *bytes, GError *
     shared_state_done(saves->plane->state);
     if (copies->len > 0)
         saves->upload = object_upload_open_saves(saves->store, (Brood__FilesCopy **)copies->pdata,
-                                                 copies->len, error);
+                                                 copies->len, saves->body_bytes - size, error);
     return size;
 }
 

@@ -357,7 +357,7 @@ void files_put(struct request *request)
 
 /* ------------------------------------------------------------------ an upload */
 
-/* saves.max_size of the child, or of the service of a new key. */
+/* The disk limit of the child, or of the service of a new key. */
 static uint64_t find_max_bytes(struct request *request)
 {
     const char *name = request->arguments[0];
@@ -366,18 +366,18 @@ static uint64_t find_max_bytes(struct request *request)
     g_autoptr(child_scope) child = find_target(state, name);
     const struct workload *service =
         service_name != NULL ? state_service(state, service_name) : NULL;
-    message_autofree Brood__ChildSpec *spec = NULL;
-    if (child != NULL) spec = spec_unpack(child->spec);
-    else if (service != NULL) spec = spec_unpack(service->wanted->spec);
+    uint64_t bytes = LIMIT_FILES_BYTES;
+    if (child != NULL) bytes = spec_files_space(child->spec, service_name != NULL);
+    else if (service != NULL) bytes = spec_files_space(service->wanted->spec, true);
     request_read_unlock(request);
-    return spec != NULL ? spec_saves(spec)->max_size_bytes : LIMIT_FILES_BYTES;
+    return bytes;
 }
 
 static bool check_body_size(uint64_t body_bytes, uint64_t max_bytes, struct fault *fault)
 {
     if (body_bytes <= max_bytes + (uint64_t)LIMIT_FILES_ENTRIES * TAR_OVERHEAD_BYTES) return true;
     return fault_set(fault, FAULT_TOO_LARGE, "",
-                     "the archive is too large: saves.max_size is %" PRIu64 " bytes", max_bytes);
+                     "the archive is too large: limits.disk allows %" PRIu64 " bytes", max_bytes);
 }
 
 static void write_archive(void *data, const GByteArray *bytes, bool is_last)

@@ -1,15 +1,18 @@
 #include "lib/base/files/ownership.h"
+#include "lib/base/each.h"
+#include "lib/base/files/descent.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <glib.h>
+#include <limits.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #define ATTRIBUTE "trusted.brood.owner" /* "HOLDER UID GID done", or "… begun" */
-#define DEPTH_MAX 128                   /* each level holds two descriptors */
+#define DEPTH_MAX (PATH_MAX / 2)        /* as deep as a path can lead; it bounds the stack */
 
 /* ---------------------------------------------------------------- the attribute */
 
@@ -48,6 +51,7 @@ struct walk {
     const struct ownership *wanted;
     GHashTable *links; /* "DEVICE:INODE" → how many of its hard links were found */
     int error;         /* the first, or 0 */
+    struct descent descent;
 };
 
 static void record_error(struct walk *walk, int error)
@@ -91,51 +95,78 @@ static bool has_all_links(struct walk *walk, const struct statx *file)
     return found == file->stx_nlink;
 }
 
-static void give_directory(struct walk *walk, int place, const struct statx *status,
-                           unsigned depth);
+static void give_directory(struct walk *walk, const struct statx *status);
+
+static bool has_other_holder(const struct walk *walk, int directory)
+{
+    struct note note;
+    return note_read(directory, &note) && strcmp(note.given.holder, walk->wanted->holder) != 0;
+}
+
+/* Returns the directory, open for reading; or -1 if there is nothing to do below it. */
+static int open_below(struct walk *walk, int place)
+{
+    if (walk->descent.depth == DEPTH_MAX) {
+        record_error(walk, ELOOP);
+        return -1;
+    }
+    int directory = openat(place, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0) record_error(walk, errno);
+    else if (!has_other_holder(walk, directory)) return directory;
+    else close(directory);
+    return -1;
+}
 
 /* The check and the change use the same open file, whatever happens to its name meanwhile. */
-static void give_entry(struct walk *walk, int directory, const struct statx *above,
-                       const char *name, unsigned depth)
+static void give_entry(struct walk *walk, const struct statx *above, const char *name)
 {
     struct statx status;
-    int file = openat(directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    int below = -1, file = openat(walk->descent.directory, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (file < 0) {
         record_error(walk, errno);
         return;
     }
     if (read_status(walk, file, &status) && may_change(above, &status)) {
-        if (S_ISDIR(status.stx_mode)) give_directory(walk, file, &status, depth + 1);
+        if (S_ISDIR(status.stx_mode)) below = open_below(walk, file);
         else if (has_all_links(walk, &status)) give(walk, file);
     }
     close(file);
+    if (below < 0) return;
+    const struct descent_step step = descent_enter(&walk->descent, below);
+    give_directory(walk, &status);
+    if (!descent_leave(&walk->descent, step)) record_error(walk, errno == ENOENT ? ESTALE : errno);
 }
 
-/* Changes the entries first. Until then the directory's owner determines which entries may change,
- * and the new user cannot write to it. */
-static void give_directory(struct walk *walk, int place, const struct statx *status, unsigned depth)
+/* The names in the current directory, or NULL. They are read at once, because it may be closed
+ * while the walk is below it. */
+static GPtrArray *list_names(struct walk *walk)
 {
-    if (depth > DEPTH_MAX) {
-        record_error(walk, ELOOP);
-        return;
-    }
-    int directory = openat(place, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    DIR *entries = NULL;
-    if (directory >= 0) entries = fdopendir(directory);
+    int directory = fcntl(walk->descent.directory, F_DUPFD_CLOEXEC, 0);
+    DIR *entries = directory >= 0 ? fdopendir(directory) : NULL;
     if (entries == NULL) {
         record_error(walk, errno);
         if (directory >= 0) close(directory);
-        return;
+        return NULL;
     }
-    struct note note;
-    if (depth == 0 || !note_read(directory, &note) ||
-        strcmp(note.given.holder, walk->wanted->holder) == 0) {
-        for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
-            if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-                give_entry(walk, directory, status, entry->d_name, depth);
-        give(walk, directory);
-    }
+    GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
+    for (const struct dirent *entry; (entry = readdir(entries)) != NULL;)
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
+            g_ptr_array_add(names, g_strdup(entry->d_name));
     closedir(entries);
+    return names;
+}
+
+/* Changes the entries of the current directory first. Until then its owner determines which entries
+ * may change, and the new user cannot write to it. */
+static void give_directory(struct walk *walk, const struct statx *status)
+{
+    g_autoptr(GPtrArray) names = list_names(walk);
+    if (names == NULL) return;
+    EACH_POINTER (const char, name, names) {
+        give_entry(walk, status, name);
+        if (walk->descent.directory < 0) return;
+    }
+    give(walk, walk->descent.directory);
 }
 
 /* Returns the first error, or 0. */
@@ -145,7 +176,13 @@ static int give_tree(int directory, const struct ownership *wanted)
     struct walk walk = {.wanted = wanted, .links = links};
     struct statx status;
     note_write(directory, wanted, false);
-    if (read_status(&walk, directory, &status)) give_directory(&walk, directory, &status, 0);
+    walk.descent.directory = openat(directory, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (walk.descent.directory < 0) {
+        record_error(&walk, errno);
+    } else {
+        if (read_status(&walk, directory, &status)) give_directory(&walk, &status);
+        close(walk.descent.directory);
+    }
     note_write(directory, wanted, true);
     return walk.error;
 }

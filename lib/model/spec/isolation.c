@@ -1,5 +1,6 @@
 #include "lib/model/spec/isolation.h"
 #include "lib/base/each.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include <glib.h>
@@ -92,8 +93,7 @@ Brood__Limits isolation_limits(const Brood__ChildSpec *spec, bool is_isolated_ke
     if (!is_isolated_key) return limits;
     if (!limits.has_memory_bytes) limits.memory_bytes = KEY_MEMORY_BYTES;
     if (!limits.has_pids) limits.pids = KEY_PIDS;
-    if (!limits.has_disk_bytes)
-        limits.disk_bytes = MAX(KEY_DISK_BYTES, spec_saves(spec)->max_size_bytes);
+    if (!limits.has_disk_bytes) limits.disk_bytes = KEY_DISK_BYTES;
     if (!limits.has_output_rate_bytes) limits.output_rate_bytes = KEY_OUTPUT_RATE_BYTES;
     return limits;
 }
@@ -106,6 +106,12 @@ bool spec_is_key(const Brood__ChildSpec *spec)
 bool spec_is_isolated_key(const Brood__ChildSpec *spec)
 {
     return spec_is_isolated(spec) && spec_is_key(spec);
+}
+
+uint64_t spec_files_bytes(const Brood__ChildSpec *spec, bool is_key)
+{
+    uint64_t bytes = isolation_limits(spec, is_key && isolation_is_wanted(spec, true)).disk_bytes;
+    return bytes != 0 ? MIN(bytes, LIMIT_FILES_BYTES) : LIMIT_FILES_BYTES;
 }
 
 Brood__Limits spec_limits(const Brood__ChildSpec *spec)

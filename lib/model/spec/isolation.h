@@ -73,6 +73,9 @@ bool isolation_replaces_path(const Brood__ChildSpec *spec, const char *path);
 Brood__Limits isolation_limits(const Brood__ChildSpec *spec, bool is_isolated_key);
 /* The same for the spec of an assignment. */
 Brood__Limits spec_limits(const Brood__ChildSpec *spec);
+/* The space that the servers give to a child's saved files and their versions: its disk limit, as a
+ * secured cluster applies it, and at most LIMIT_FILES_BYTES. A save may exceed it. */
+uint64_t spec_files_bytes(const Brood__ChildSpec *spec, bool is_key);
 /* Whether the spec of an assignment is that of a worker, and of an isolated one. */
 bool spec_is_key(const Brood__ChildSpec *spec);
 bool spec_is_isolated_key(const Brood__ChildSpec *spec);

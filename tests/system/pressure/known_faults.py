@@ -45,20 +45,6 @@ def explanation(violation, setting, step):
     return None
 
 
-# ---------------------------------------------------------------- limits
-
-
-@known_fault(
-    {REFUSAL},
-    r"site/user\d+ gets 502",
-    Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
-    Load("upload"),
-)
-def one_upload_locks_a_visitor_out(setting, load):
-    """Above saves.max_size, every durable response fails."""
-    return load.action == "upload" and setting.max_size and setting.durable_responses
-
-
 # ---------------------------------------------------------------- data and releases
 
 

@@ -22,7 +22,7 @@ class Setting(typing.NamedTuple):
     memory: int | None = None
     pids: int | None = None
     output_rate: int | None = None
-    max_size: int | None = None
+    interval: str | None = None
     keep: str | None = None
     durable_responses: bool | None = None
     # Of a room.
@@ -54,7 +54,7 @@ class Setting(typing.NamedTuple):
                 output_rate=size(self.output_rate),
             ),
             saves=given(
-                max_size=size(self.max_size),
+                interval=self.interval,
                 keep=self.keep,
                 durable_responses=self.durable_responses,
             ),
@@ -75,7 +75,7 @@ CHOICES_OF_KIND = {
         "memory": (None, 64 * MIB),
         "pids": (None, 24),
         "output_rate": (None, 64 * KIB),
-        "max_size": (None, None, 2 * MIB),
+        "interval": (None, None, "1s"),
         "keep": (None, None, "1h"),
         "durable_responses": (None, True),
     },

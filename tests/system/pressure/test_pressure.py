@@ -52,9 +52,10 @@ EXAMPLES = {
     "site_that_fills_the_disk": (Setting(SITE), Load("fill_disk")),
     "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),
     "sparse_file": (
-        Setting(SITE, disk=8 * MIB, max_size=2 * MIB, durable_responses=True),
+        Setting(SITE, disk=8 * MIB, durable_responses=True),
         Load("map"),
     ),
+    "upload_above_the_limit": (Setting(SITE, disk=2 * MIB, durable_responses=True), Load("upload")),
     "rollback_after_many_commits": (Setting(SITE), operations.Rollback(25)),
     "mistyped_secret_at_night": (Setting(SITE), operations.SetSecret(True, are_asleep=True)),
     "removals_by_mistake": (

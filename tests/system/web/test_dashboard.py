@@ -275,14 +275,14 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
 
 def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
     path, browser = "/v1/services/dash-files", view.browser
-    script = 'head -c 8192 /dev/zero > "$BROOD_DATA_DIR/large"; exec sleep 100000'
-    spec = {"count": "on_demand", "saves": {"max_size": "4KiB", "interval": "1s"}}
+    script = 'truncate -s 9T "$BROOD_DATA_DIR/large"; exec sleep 100000'
+    spec = {"count": "on_demand", "saves": {"interval": "1s"}}
     view.api.ask("PUT", path, spec | {"command": ["/bin/sh", "-c", script]})
     view.api.ask("PUT", "/v1/children/dash-files%2Fann/files", archive({"page": bytes(3072)}))
     browser.open(view.api.server + "/#/key/dash-files/ann")
     view.wait_text(".files-view table", "3\u00a0KiB")
     view.api.ask("PUT", f"{path}/workers/ann?async")
-    view.wait_text(".files-error", "max_size")
+    view.wait_text(".files-error", "saves.exclude")
     browser.run("document.querySelector('.files-view').scrollIntoView();")
     view.shot("files")
     browser.run(

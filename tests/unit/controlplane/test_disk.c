@@ -61,6 +61,21 @@ START_TEST(a_refused_save_counts_until_it_would_fit_or_is_old)
 }
 END_TEST
 
+START_TEST(a_save_that_is_refused_although_it_seemed_to_fit_counts_twice)
+{
+    const struct refused_object save = {.bytes = 10 * MIB, .at_ms = 5000};
+    struct refused_object known = disk_refusal_after(save, save);
+    ck_assert_uint_eq(known.bytes, save.bytes);
+    known.stage = REFUSAL_SEEMS_OVER;
+    for (int attempt = 0; attempt < 3; attempt++) {
+        known = disk_refusal_after(known, save);
+        ck_assert_uint_eq(known.bytes, 2 * save.bytes);
+    }
+    const struct refused_object later = {.bytes = MIB, .at_ms = REFUSED_OBJECT_MS};
+    ck_assert_uint_eq(disk_refusal_after(known, later).bytes, MIB);
+}
+END_TEST
+
 START_TEST(low_disk_space_rejects_user_writes_but_not_internal_commands)
 {
     ck_assert(!USES_RESERVE(PUT_CHILD));
@@ -207,6 +222,7 @@ int main(void)
     tcase_add_test(tests, disk_levels_have_hysteresis);
     tcase_add_test(tests, a_disk_is_full_for_files_where_saves_have_stopped);
     tcase_add_test(tests, a_refused_save_counts_until_it_would_fit_or_is_old);
+    tcase_add_test(tests, a_save_that_is_refused_although_it_seemed_to_fit_counts_twice);
     tcase_add_test(tests, low_disk_space_rejects_user_writes_but_not_internal_commands);
     tcase_add_test(tests, a_whole_segment_is_read);
     tcase_add_test(tests, corruption_before_the_last_batch_is_reported_as_damage);

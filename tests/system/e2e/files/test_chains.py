@@ -269,7 +269,7 @@ def test_a_key_with_too_many_descriptors_to_list_is_compared_in_full(cluster):
 
 
 def test_holes_and_excluded_paths_do_not_count(cluster):
-    name, saves = KEYS[0], DURABLE | {"max_size_bytes": 1 << 20, "exclude": ["cache", "**/*.tmp"]}
+    name, saves = KEYS[0], DURABLE | {"exclude": ["cache", "**/*.tmp"]}
     deploy(cluster, saves=saves)
     only_on(cluster, "n1")
     script = "mkdir cache d; head -c 3000000 /dev/urandom | tee cache/a >d/b.tmp; "

@@ -41,6 +41,7 @@ ANN = "room/ann"
 PERIODIC = {"durable_responses": False}  # so that a call can leave unsaved changes
 NEVER = PERIODIC | {"interval_ms": 3600000}  # after the first version
 OFTEN = PERIODIC | {"interval_ms": 100}
+OVERLONG = "truncate -s 9T"  # with their holes, files may be only 8 TiB long
 
 
 def deploy(cluster, **fields):
@@ -387,11 +388,11 @@ def test_a_save_that_has_failed_before_does_not_wait_long_for_a_dead_connection(
 
 @pytest.mark.cluster(servers=1, agents=2)
 def test_a_key_that_is_too_large_stays_on_its_node_until_it_is_saved(cluster):
-    deploy(cluster, saves=NEVER | {"max_size_bytes": 8192}, on_demand={"idle_ms": 0})
-    home = run(cluster, "echo a >notes; head -c 20000 /dev/zero >large; echo $BROOD_NODE")
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    home = run(cluster, f"echo a >notes; {OVERLONG} large; echo $BROOD_NODE")
     assert "its files could not be saved" in brood(cluster, "stop", ANN, exits=1)
     assert files(cluster)["unsaved_on"] == home
-    assert "max_size" in files(cluster)["error"]
+    assert "saves.exclude" in files(cluster)["error"]
     assert ANN in cluster.problems()["save_failed"]
     assert ANN in brood(cluster, "drain", home, exits=5)
 
@@ -403,19 +404,19 @@ def test_a_key_that_is_too_large_stays_on_its_node_until_it_is_saved(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2)
-def test_a_move_fails_with_its_save_and_a_raised_limit_reaches_a_sleeper(cluster):
-    def deploy_with_limit(size):
-        deploy(cluster, saves=NEVER | {"max_size_bytes": size}, on_demand={"idle_ms": 0})
+def test_a_move_fails_with_its_save_and_an_exclusion_reaches_a_sleeper(cluster):
+    def deploy_excluding(*paths):
+        deploy(cluster, saves=NEVER | {"exclude": paths}, on_demand={"idle_ms": 0})
 
-    deploy_with_limit(8192)
+    deploy_excluding()
     run(cluster, "echo bob >notes", "bob")
     home = run(cluster, "echo a >notes; echo $BROOD_NODE")
     wait_until("it is saved", lambda: newest(cluster))
-    run(cluster, "head -c 20000 /dev/zero >large")
-    assert "max_size" in brood(cluster, "child", "move", ANN, other(home), exits=4)
+    run(cluster, f"{OVERLONG} large")
+    assert "saves.exclude" in brood(cluster, "child", "move", ANN, other(home), exits=4)
 
     brood(cluster, "stop", ANN, exits=1)
-    deploy_with_limit(65536)  # bob is awake, so the release does not wake ann
+    deploy_excluding("large")  # bob is awake, so the release does not wake ann
     wait_until("it is saved", lambda: files(cluster)["unsaved_on"] is None, 60 * cluster.slow)
     assert cluster.child(ANN)["state"] == "stopped"
 
@@ -598,10 +599,8 @@ def test_secured_servers_exchange_versions_while_one_is_dead(cluster):
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
 def test_a_machine_that_leaves_its_cluster_names_its_unsaved_files(cluster):
-    deploy(
-        cluster, saves=PERIODIC | {"max_size_bytes": 4096}, placement={"require": ["node == n2"]}
-    )
-    run(cluster, "head -c 20000 /dev/zero >large")
+    deploy(cluster, saves=PERIODIC, placement={"require": ["node == n2"]})
+    run(cluster, f"{OVERLONG} large")
     assert cluster.programs["agent-n2"].stop() == 1
     done = cluster.on(2, "leave", "--dir", str(cluster.home(2)))
     assert done.returncode == 0, done.stderr

@@ -35,11 +35,11 @@ from tests.system.e2e.cli.test_proxy_http import (
 
 pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 
-MAX_SIZE = 1 << 20
+TOO_LONG = 9 << 40  # with their holes, files may be only 8 TiB long
 IDLE_TIMEOUT_S = 60  # as in lib/httpd/driver.c
 DURABLE = {
     "files": "saved",
-    "saves": {"durable_responses": True, "interval_ms": 86400000, "max_size_bytes": MAX_SIZE},
+    "saves": {"durable_responses": True, "interval_ms": 86400000},
 }
 NOT_CONFIRMED = b"its changes are not confirmed as saved"
 # A POST adds a page, and every response has the number of pages.
@@ -67,7 +67,8 @@ for text in filter(str.strip, open(3)):
     out = {"type": "restart", "id": line.get("id")}
     if line["type"] == "message":
         with open(path, "wb") as file:
-            file.write(b"x" * line["body"]["size"])
+            file.write(b"x" * min(line["body"]["size"], 100))
+            file.truncate(line["body"]["size"])
         out = {"type": "reply", "id": line["id"], "body": "done"}
         if "state" in line["body"]:
             out["state"] = line["body"]["state"]
@@ -175,13 +176,13 @@ def test_a_visitor_sees_nothing_that_could_not_be_saved(cluster):
     with site.exchange(request(*UPGRADE)) as (listener, stream):
         stream.send(head("HTTP/1.1 101 OK", *UPGRADE))
         assert listener.read_status() == 101
-        directory.grow(2 * MAX_SIZE)
+        os.truncate(directory.file, TOO_LONG)
         for data in (post(), request()):
             with site.exchange(data) as (client, program):
                 program.send(head("HTTP/1.1 200 OK", "Set-Cookie: a", "Content-Length: 0"))
                 status, text = client.read_response()
                 assert (status, client.headers["Set-Cookie"]) == (502, None)
-                assert NOT_CONFIRMED in text and b"max_size" not in text
+                assert NOT_CONFIRMED in text and b"holes" not in text
         stream.send(b"frame")
         with pytest.raises(ConnectionResetError):
             listener.read(1)
@@ -282,7 +283,7 @@ def test_a_reply_and_its_state_wait_for_the_files(cluster):
         assert call({"size": size} if size % 2 else {"size": size, "state": size}).status == 200
         assert directory.newest()["size_bytes"] == size
 
-    too_large, once = {"size": 2 * MAX_SIZE, "state": 9}, {"Idempotency-Key": "once"}
+    too_large, once = {"size": TOO_LONG, "state": 9}, {"Idempotency-Key": "once"}
     assert call(too_large, **once).json["code"] == "unknown_outcome"
     path = "/v1/names/resizer/call?timeout_ms=500"
     repeated = cluster.request("POST", path, json.dumps(too_large), headers=once)
@@ -309,7 +310,8 @@ def say(**line):
     os.write(3, json.dumps(line).encode() + b"\\n")
 def write():
     with open(os.environ["BROOD_DATA_DIR"] + "/file", "wb") as file:
-        file.write(b"x" * order["size"])
+        file.write(b"x" * min(order["size"], 100))
+        file.truncate(order["size"])
 for line in map(json.loads, filter(str.strip, open(3))):
     if line["type"] == "alarm":
         write()
@@ -343,7 +345,7 @@ def deploy_indexer(cluster, **fields):
 
 @pytest.mark.parametrize("way", ["reply", "save", "send", "alarm", "handoff", "adopted"])
 def test_by_default_no_state_is_committed_before_the_files(cluster, way):
-    deploy_indexer(cluster, saves={"interval_ms": 86400000, "max_size_bytes": MAX_SIZE})
+    deploy_indexer(cluster, saves={"interval_ms": 86400000})
     directory = Directory(cluster, "notes/alice")
     if way == "adopted":
         pid = cluster.child("notes/alice")["pid"]
@@ -352,7 +354,7 @@ def test_by_default_no_state_is_committed_before_the_files(cluster, way):
             "it replies", lambda: cluster.api("POST", ALICE + "/call", {"way": None}) is None
         )
         assert cluster.child("notes/alice")["pid"] == pid
-    order = {"way": "save" if way == "adopted" else way, "size": 2 * MAX_SIZE}
+    order = {"way": "save" if way == "adopted" else way, "size": TOO_LONG}
     if way in ("alarm", "handoff"):
         cluster.api("POST", ALICE + "/call", order)
     else:

@@ -15,6 +15,7 @@ from tests.system.e2e.files.test_copies import (
     ANN,
     NEVER,
     OFTEN,
+    OVERLONG,
     change_boot_id,
     deploy,
     directory,
@@ -36,15 +37,15 @@ SHORT_LEASE = ["--lease-ms", "4000"]
 @pytest.mark.timeout(180)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=2, server_flags=SHORT_LEASE)
 def test_a_key_whose_saves_fail_waits_for_its_lost_node(cluster):
-    deploy(cluster, saves=OFTEN | {"max_size_bytes": 65536}, on_demand=AWAKE)
+    deploy(cluster, saves=OFTEN, on_demand=AWAKE)
     home = run(cluster, "echo January >diary; echo $BROOD_NODE")
     wait_until("it is saved", lambda: newest(cluster))
-    run(cluster, "head -c 200000 /dev/urandom >video")
+    run(cluster, f"{OVERLONG} video")
     wait_until("it is bound", lambda: files(cluster)["unsaved_on"] == home)
     run(cluster, "rm video")  # the directory is equal to its version again
     wait_until("it is released", lambda: files(cluster)["unsaved_on"] is None)
 
-    run(cluster, "head -c 200000 /dev/urandom >video; echo March >diary")
+    run(cluster, f"{OVERLONG} video; echo March >diary")
     wait_until("it is bound again", lambda: files(cluster)["unsaved_on"] == home)
     kill_node(cluster, home)
     wait_until(
@@ -142,8 +143,8 @@ def test_a_node_with_saved_copies_is_not_removed_while_the_bucket_fails(cluster)
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_failed_final_save_of_a_removed_service_is_a_problem_until_it_is_purged(cluster):
-    deploy(cluster, saves=NEVER | {"max_size_bytes": 65536})
-    run(cluster, "head -c 200000 /dev/urandom >video")
+    deploy(cluster, saves=NEVER)
+    run(cluster, f"{OVERLONG} video")
     brood(cluster, "rm", "room")
     wait_until("it is reported", lambda: "removed" in cluster.problems().get("save_failed", ""))
     brood(cluster, "rm", "room", "--purge")

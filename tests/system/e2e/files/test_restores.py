@@ -162,10 +162,10 @@ def test_a_shorter_keep_frees_the_versions_of_a_sleeping_key(cluster):
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_a_replacement_is_refused_if_what_it_replaces_cannot_be_kept(cluster, tmp_path):
-    deploy(cluster, saves={"max_size": "100KiB"})
+    deploy(cluster, limits={"disk": "1MiB"})
     for name in ("wiki/ann", "wiki/ann", "wiki/bob"):
-        put(cluster, name, "replace", archive({"page": os.urandom(90000)}))
-    third = archive({"page": os.urandom(90000)})
+        put(cluster, name, "replace", archive({"page": os.urandom(900000)}))
+    third = archive({"page": os.urandom(900000)})
     assert "cannot be kept" in put(cluster, "wiki/ann", "replace", third, 409)["detail"]
     restore(cluster, "wiki/ann", "1")  # it needs no further space
     assert len(objects_of(cluster, "wiki/ann")) == 2

@@ -152,7 +152,7 @@ def test_a_wait_succeeds_only_if_the_child_runs_with_the_new_files(cluster):
 
 @pytest.mark.cluster(kind=Cluster, servers=3, agents=0, server_flags=STEADY_LEADER)
 def test_archives_pass_through_a_follower(cluster):
-    deploy(cluster, saves={"max_size": "4MiB"})
+    deploy(cluster, limits={"disk": "4MiB"})
     follower = 1 + cluster.wait_leader() % 3
     files = {"noise": random.Random(2).randbytes(3 << 20)}
     url = f"{cluster.url(follower)}{child_path('wiki/ann')}/files"
@@ -162,7 +162,9 @@ def test_archives_pass_through_a_follower(cluster):
     # The first is refused before its body, and the second in the middle of it.
     assert put(cluster, "wiki/bob", "", archive(files), 409, server=follower)["field"] == "/replace"
     large = archive(files | {"zeros": bytes(40 << 20)})
-    assert "large" in put(cluster, "wiki/bob", "replace", large, 413, server=follower)["detail"]
+    assert (
+        "limits.disk" in put(cluster, "wiki/bob", "replace", large, 413, server=follower)["detail"]
+    )
     for etag, status in (('"7"', 412), ('"1"', 200)):
         path = child_path("wiki/bob") + "/restore"
         cluster.api("POST", path, {"version": 1}, status, headers={"If-Match": etag})
@@ -180,7 +182,7 @@ def test_archives_pass_through_a_follower(cluster):
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 @pytest.mark.sanitized
 def test_hostile_archives_are_refused_or_made_harmless(cluster, tmp_path):
-    deploy(cluster, saves={"interval": "1d", "max_size": "1MiB"})
+    deploy(cluster, limits={"disk": "1MiB"})
     outside = tmp_path / "outside"
     outside.mkdir()
     link = entry("link", tarfile.SYMTYPE, str(outside))
@@ -280,10 +282,12 @@ def test_a_download_that_fails_in_the_middle_does_not_look_complete(cluster):
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
 def test_changes_that_cannot_be_saved_are_not_dropped_without_a_word(cluster):
-    deploy(cluster, saves={"interval": "1d", "max_size": "4KiB"})
+    deploy(cluster)
     put(cluster, "wiki/ann", "", archive({"page": b"one"}))
     check(cluster, DONE, "start", "wiki/ann")
     page_of(cluster, "wiki/ann").write_text("unsaved " * 1000)
+    with page_of(cluster, "wiki/ann").with_name("overlong").open("w") as file:
+        file.truncate(9 << 40)
     for state in ("running", "asleep"):
         says(cluster, CONFLICT, "--version", "child", "files", "cp", "wiki/ann", "wiki/bob")
         says(cluster, CONFLICT, "--abandon-data", "child", "files", "restore", "wiki/ann", "1")
@@ -296,6 +300,7 @@ def test_changes_that_cannot_be_saved_are_not_dropped_without_a_word(cluster):
     assert page_of(cluster, "wiki/ann").read_text() == "one"
 
     # The copy that was set aside goes with the key.
+    next(cluster.agent_directory("n1").glob("data/*/overlong")).unlink()
     assert traces(cluster, "wiki/ann", b"unsaved unsaved")
     check(cluster, DONE, "rm", "--purge", "wiki/ann")
     wait_until("nothing is left", lambda: not traces(cluster, "wiki/ann", b"unsaved unsaved"), 60)

@@ -44,7 +44,8 @@ static void setup(void)
         .folder = g_dir_make_tmp("brood-files-XXXXXX", NULL),
         .directory = -1,
         .index = file_index_new(),
-        .options = {.max_bytes = 1 << 30, .scratch = ".", .held = &rig.held},
+        .max_bytes = 1 << 30,
+        .options = {.scratch = ".", .held = &rig.held},
         .watcher = file_watcher_new(100000),
         .held = {.open = g_array_new(false, false, sizeof(uint64_t)),
                  .mapped = g_array_new(false, false, sizeof(uint64_t)),
@@ -210,7 +211,6 @@ struct file_index *rig_try_restore(const struct ownership *owner, GError **error
     struct restore_options options = {
         .chain = download(),
         .content_id = rig.content_id,
-        .max_bytes = rig.options.max_bytes,
         .owner = owner,
         .unpacker = rig.unpacker,
         .cancelled = rig.options.cancelled,
@@ -239,7 +239,7 @@ static bool run_filter(struct unpacker_options options, const char *output, uint
     options.program = rig.unpacker;
     options.output = open(output, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
     options.read_link = read_link;
-    options.max_bytes = rig.options.max_bytes;
+    options.max_bytes = rig.max_bytes;
     struct unpacker *unpacker = unpacker_start(&options, error);
     ck_assert_ptr_nonnull(unpacker);
     close(options.output);

@@ -14,6 +14,7 @@ extern struct rig {
     char *folder;
     int directory; /* "data" */
     struct file_index *index;
+    uint64_t max_bytes;             /* for brood-unpack */
     struct capture_options options; /* with a watch, and with `held` */
     struct file_watcher *watcher;
     struct held_files held;

@@ -211,11 +211,10 @@ START_TEST(without_enough_watches_a_directory_is_walked_until_there_are)
 }
 END_TEST
 
-START_TEST(excluded_paths_are_neither_saved_nor_counted)
+START_TEST(excluded_paths_are_not_saved)
 {
     rig.options.excluded = (char *[]){"cache", "**/*.tmp", "logs/*.log"};
     rig.options.excluded_count = 3;
-    rig.options.max_bytes = 100000;
     shell("cd data && mkdir -p cache logs/old deep/cache && "
           "touch a.tmp deep/b.tmp deep/cache/c logs/d.log logs/old/e.log");
     write_random("data/cache/large", 0, 200000);
@@ -228,18 +227,26 @@ START_TEST(excluded_paths_are_neither_saved_nor_counted)
 }
 END_TEST
 
-START_TEST(a_small_change_cannot_take_a_directory_beyond_its_limit)
+START_TEST(a_large_directory_leaves_watches_for_a_small_one)
 {
-    GError *error = NULL;
-    rig.options.max_bytes = 100000;
-    write_random("data/large", 0, 90000);
+    if (!file_system_is_local(rig.directory)) return;
+    file_watch_free(g_steal_pointer(&rig.options.watch));
+    file_watcher_free(rig.watcher);
+    rig.watcher = file_watcher_new(100);
+    rig.options.watch = file_watch_new(rig.watcher, true);
+    shell("mkdir other && touch $(seq -f other/%%g 95) $(seq -f data/%%g 20)");
+    struct capture_options options = rig.options;
+    options.watch = file_watch_new(rig.watcher, true);
+    struct file_index *index = file_index_new();
+    struct file_capture *capture;
+    int other = open("other", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    ck_assert(file_capture_take(index, other, &options, &capture, NULL));
     ck_assert(rig_save());
-    write_random("data/more", 0, 20000);
-    ck_assert(!rig_try_save(&error));
-    expect_error(&error, ERROR_TOO_LARGE, "saves.max_size");
-    shell("rm data/large");
-    ck_assert(rig_save());
-    expect_restorable();
+    file_watch_free(options.watch);
+    ck_assert_uint_eq(file_watcher_count_blind(rig.watcher), 0);
+    file_capture_free(capture);
+    file_index_free(index);
+    close(other);
 }
 END_TEST
 
@@ -331,8 +338,8 @@ TCase *case_changes(void)
     tcase_add_loop_test(
         tests, the_watch_of_an_empty_directory_is_quiet_until_anything_happens_to_it, 0, 4);
     tcase_add_test(tests, without_enough_watches_a_directory_is_walked_until_there_are);
-    tcase_add_test(tests, excluded_paths_are_neither_saved_nor_counted);
-    tcase_add_test(tests, a_small_change_cannot_take_a_directory_beyond_its_limit);
+    tcase_add_test(tests, excluded_paths_are_not_saved);
+    tcase_add_test(tests, a_large_directory_leaves_watches_for_a_small_one);
     tcase_add_loop_test(tests, with_reflinks_only_the_changed_parts_of_a_file_are_read, 0, 2);
     return tests;
 }

@@ -1,4 +1,6 @@
+#include "lib/base/each.h"
 #include "lib/base/error.h"
+#include "lib/base/files/descent.h"
 #include "lib/pack/entry_rules.h"
 #include "lib/pack/unpacker.h"
 #include "tests/unit/agent/saves/files_rig.h"
@@ -6,6 +8,7 @@
 #include <sched.h>
 #include <stdio.h>
 #include <sys/mount.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -13,20 +16,42 @@
 
 /* ---------------------------------------------------------------- directories */
 
+START_TEST(a_deep_directory_is_saved_with_few_descriptors)
+{
+    shell("mkdir -p data/$(printf 'd/%%.0s' $(seq 1500)) && cd data && "
+          "for depth in 31 32 33 34 200 1500; do echo $depth >$(printf 'd/%%.0s' $(seq $depth))z; "
+          "done");
+    struct rlimit usual;
+    ck_assert_int_eq(getrlimit(RLIMIT_NOFILE, &usual), 0);
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &(struct rlimit){100, usual.rlim_max}), 0);
+    ck_assert(rig_save());
+    ck_assert_int_eq(setrlimit(RLIMIT_NOFILE, &usual), 0);
+    expect_restorable();
+    expect_exportable();
+}
+END_TEST
+
+START_TEST(a_walk_does_not_return_into_another_directory)
+{
+    shell("mkdir -p data/$(printf 'd/%%.0s' $(seq %d))", DESCENT_OPEN_LEVELS + 1);
+    struct descent descent = {.directory = rig.directory};
+    struct descent_step steps[DESCENT_OPEN_LEVELS + 1];
+    EACH_IN (struct descent_step, step, steps, G_N_ELEMENTS(steps))
+        *step = descent_enter(&descent, openat(descent.directory, "d", O_RDONLY | O_CLOEXEC));
+    shell("mv data/$(printf 'd/%%.0s' $(seq %d)) moved", DESCENT_OPEN_LEVELS + 1);
+    for (size_t level = G_N_ELEMENTS(steps); level-- > 0;)
+        ck_assert_int_eq(descent_leave(&descent, steps[level]), level < DESCENT_OPEN_LEVELS);
+    ck_assert_int_eq(descent.directory, rig.directory);
+}
+END_TEST
+
 START_TEST(a_directory_above_a_limit_is_not_saved)
 {
     GError *error = NULL;
-    shell("mkdir -p data/$(printf 'd/%%.0s' $(seq %d))", ENTRY_DEPTH_MAX);
-    ck_assert(rig_save());
-    expect_restorable();
-
     shell("truncate -s 9T data/sparse");
     ck_assert(!rig_try_save(&error));
     expect_error(&error, ERROR_TOO_LARGE, "with their holes");
-    shell("rm data/sparse && mkdir -p data/$(printf 'd/%%.0s' $(seq %d))", ENTRY_DEPTH_MAX + 1);
-    ck_assert(!rig_try_save(&error));
-    expect_error(&error, ERROR_TOO_LARGE, "levels deep");
-    shell("rm -r data/d && mkdir -p data/$(printf '\\377%%0250d/' $(seq 17))");
+    shell("rm data/sparse && mkdir -p data/$(printf '\\377%%0250d/' $(seq 17))");
     ck_assert(!rig_try_save(&error));
     expect_error(&error, ERROR_TOO_LARGE, "longer than 4095 bytes");
 }
@@ -194,7 +219,7 @@ START_TEST(a_bad_archive_is_not_imported)
     GError *error = NULL;
     write_random("f", 0, 10000);
     shell("mkdir outside && ln -s ../outside l && %s", bad_archives[_i].command);
-    rig.options.max_bytes = 25000;
+    rig.max_bytes = 25000;
     ck_assert(!rig_import("base", NULL, &error));
     expect_error(&error, bad_archives[_i].code, bad_archives[_i].text);
     ck_assert_int_eq(rmdir("outside"), 0);
@@ -336,6 +361,8 @@ END_TEST
 TCase *case_hostile(void)
 {
     TCase *tests = rig_case("hostile");
+    tcase_add_test(tests, a_deep_directory_is_saved_with_few_descriptors);
+    tcase_add_test(tests, a_walk_does_not_return_into_another_directory);
     tcase_add_test(tests, a_directory_above_a_limit_is_not_saved);
     tcase_add_test(tests, a_removed_directory_is_not_saved_as_an_empty_one);
     tcase_add_test(tests, a_file_that_the_user_cannot_read_is_not_saved);

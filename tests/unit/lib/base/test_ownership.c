@@ -60,6 +60,22 @@ START_TEST(links_lead_to_nothing_outside)
 }
 END_TEST
 
+START_TEST(a_deep_tree_changes_its_owner)
+{
+    g_autoptr(GString) path = g_string_new("top");
+    for (int depth = 0; depth < 300; depth++) {
+        ck_assert_int_eq(mkdir(g_string_append(path, "/d")->str, 0755), 0);
+        g_autofree char *sibling = g_strconcat(path->str, "2", NULL);
+        ck_assert_int_eq(mkdir(sibling, 0755), 0);
+    }
+    give("top", "db", 1);
+    for (; path->len > strlen("top"); g_string_truncate(path, path->len - 2)) {
+        g_autofree char *sibling = g_strconcat(path->str, "2", NULL);
+        ck_assert(owner(path->str) == 1 && owner(sibling) == 1);
+    }
+}
+END_TEST
+
 START_TEST(files_that_another_user_could_have_planted_keep_their_owner)
 {
     ck_assert(mkdir("top/open", 0777) == 0 && chmod("top/open", 0777) == 0);
@@ -117,6 +133,7 @@ TCase *ownership_tests(void)
     }
     tcase_add_checked_fixture(tests, set_up, tear_down);
     tcase_add_test(tests, links_lead_to_nothing_outside);
+    tcase_add_test(tests, a_deep_tree_changes_its_owner);
     tcase_add_test(tests, files_that_another_user_could_have_planted_keep_their_owner);
     if (!has_attributes) {
         REPORT_SKIP("needs trusted extended attributes");

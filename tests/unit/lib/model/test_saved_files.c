@@ -340,6 +340,35 @@ START_TEST(the_checkpoint_of_a_release_that_rewrites_a_full_key_outlasts_later_r
 }
 END_TEST
 
+static void save_base(struct saved_files **files, uint64_t bytes, const struct version_rule *rule)
+{
+    uint64_t number = saved_files_newest(*files).number + 1;
+    Brood__ChainLink own = BROOD__CHAIN_LINK__INIT, *link = &own;
+    own.content_id = own.object_id = (5001000 + number * 1000) << 16 | 2;
+    own.bytes = own.whole_bytes = bytes;
+    const struct version_change change = {.release = 3,
+                                          .files_number = number,
+                                          .content_id = own.content_id,
+                                          .size_bytes = bytes,
+                                          .links = &link,
+                                          .link_count = 1};
+    saved_files_set(files, versions_add(*files, NULL, &change, rule));
+}
+
+START_TEST(a_save_above_the_disk_limit_does_not_displace_the_history)
+{
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    struct version_rule rule = rule_at(1);
+    rule.files_bytes = WHOLE_BYTES;
+    save_base(&files, 1000, &rule);
+    save_base(&files, 3 * WHOLE_BYTES, &rule);
+    ck_assert_uint_eq(saved_files_count(files), 2);
+    save_base(&files, 1000, &rule);
+    for (uint64_t number = 1; number <= 3; number++)
+        ck_assert_int_eq(saved_files_find(files, number).number != 0, number != 2);
+}
+END_TEST
+
 START_TEST(one_replacement_of_a_full_directory_can_be_held_but_not_two)
 {
     g_autoptr(saved_files_scope) files = saved_files_new(7);
@@ -512,6 +541,7 @@ Suite *saved_files_suite(void)
                         0, 4);
     tcase_add_test(tests,
                    a_key_that_is_used_for_an_hour_a_day_has_a_version_of_each_day_of_the_last_week);
+    tcase_add_test(tests, a_save_above_the_disk_limit_does_not_displace_the_history);
     tcase_add_test(tests, a_key_that_always_writes_has_a_bounded_number_of_versions);
     tcase_add_test(tests, a_version_ages_from_its_replacement_and_in_steady_time);
     tcase_add_test(tests, the_oldest_versions_give_way_but_not_those_that_are_held);

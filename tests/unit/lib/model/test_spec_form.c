@@ -207,8 +207,6 @@ static const struct decision {
     {"files", "", "'files':'saved'", true},
     {"files", "'files':'saved'", "'files':'disposable'", true},
     {"saves.interval_ms", "'files':'saved'", "'files':'saved','saves':{'interval_ms':500}", false},
-    {"saves.max_size_bytes", "'files':'saved'", "'files':'saved','saves':{'max_size_bytes':4096}",
-     false},
     {"saves.exclude", "'files':'saved'", "'files':'saved','saves':{'exclude':['cache']}", false},
     {"saves.keep_ms", "'files':'saved'", "'files':'saved','saves':{'keep_ms':1}", false},
     {"saves.durable_responses", "'files':'saved','channel':true",
