@@ -14,8 +14,9 @@
 #define FORMAT 3
 #define FRAME_BYTES 16 /* before each record: its size and its checksum */
 #define LOG_SLACK_BYTES (256 * 1024)
-#define ENTRY_MEMORY_BYTES 256 /* an indexed_file, its array and its node, with malloc's overhead  \
-                                */
+#define ENTRY_MEMORY_BYTES                                                                         \
+    256 /* an indexed_file, its array and its node, with malloc's overhead                         \
+         */
 #define MEMORY_PER_STORED_BYTE 4 /* for small files with short names; others take less */
 
 /* ---------------------------------------------------------------- files */

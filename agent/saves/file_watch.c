@@ -242,10 +242,11 @@ void file_watch_free(struct file_watch *watch)
     g_free(watch);
 }
 
-/* With the mutex. Whether it could add a watch if it had `more` than now. */
+/* With the mutex. Whether it could add a watch if it had `more` than now. A directory
+ * without watches has to be walked, so a large one may take more than threshold.h would allow. */
 static bool has_room(const struct file_watch *watch, uint64_t more)
 {
-    return threshold_allows(g_hash_table_size(watch->inodes) + more,
+    return threshold_allows((g_hash_table_size(watch->inodes) + more) / 4,
                             g_hash_table_size(watch->watcher->watched) + more, watch->inodes_max);
 }
 

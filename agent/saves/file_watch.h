@@ -22,7 +22,7 @@ enum file_mark {
 
 /* The node's inotify instance. Its thread starts with the first watch. */
 struct file_watcher;
-/* Its directories share `inodes_max` watches by the rule of threshold.h. */
+/* Its directories share `inodes_max` watches so that a large one leaves some. */
 struct file_watcher *file_watcher_new(uint64_t inodes_max);
 /* Once all watches are freed. */
 void file_watcher_free(struct file_watcher *watcher);

@@ -29,10 +29,10 @@ uint64_t disk_reserve_for_object(uint64_t reserve_bytes, enum object_purpose pur
     return reserve_bytes / 4 * quarters[purpose];
 }
 
-/* At its largest, it ends where the backups have given way. */
+/* The largest are refused only once the disk counts as full, so that old versions give way. */
 uint64_t disk_margin_for_holder(uint64_t reserve_bytes, uint64_t held_bytes)
 {
-    return MIN(held_bytes / 2, reserve_bytes / 2);
+    return MIN(held_bytes / 2, reserve_bytes / 8);
 }
 
 uint64_t disk_reserve_for_backups(uint64_t reserve_bytes)

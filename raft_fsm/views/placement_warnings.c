@@ -281,6 +281,9 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
     check_isolation(survey, spec, is_key, found);
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));
+    if (spec->limits != NULL && spec->limits->has_disk_bytes && !isolation_is_wanted(spec, is_key))
+        g_ptr_array_add(found, g_strdup("without 'isolation', limits.disk bounds only its versions "
+                                        "and uploads, and not what it writes"));
     if (spec->user == NULL && !spec_has_own_user(spec) &&
         spec_process(spec)->n_supplementary_groups > 0)
         add_once(found, g_strdup("other children of its application can take over this one, and so "

@@ -140,6 +140,8 @@ static bool write_header(struct filter *filter, const struct entry *entry, const
 /* An archive that somebody has uploaded need not list its directories. */
 static bool write_missing_parents(struct filter *filter, const struct entry *entry, GError **error)
 {
+    g_autofree char *direct = g_path_get_dirname(entry->path);
+    if (entry_tree_type(&filter->tree, direct) != ENTRY_END) return true;
     g_autoptr(GArray) no_runs = g_array_new(false, false, sizeof(struct run));
     for (const char *slash = entry->path; (slash = strchr(slash, '/')) != NULL; slash++) {
         g_autofree char *path = g_strndup(entry->path, (size_t)(slash - entry->path));

@@ -113,6 +113,7 @@ bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
 {
     if (!isolation_is_wanted(spec, is_on_demand)) {
         if (spec->limits == NULL || !spec->limits->has_disk_bytes) return true;
+        if (spec_is_saved(spec)) return true; /* it bounds the versions */
         struct json_path limits = json_path_key(at, "limits");
         return json_path_refuse_key(&limits, "disk_bytes", fault,
                                     "a disk limit requires 'isolation'");

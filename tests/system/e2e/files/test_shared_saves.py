@@ -13,9 +13,9 @@ from tests.system.e2e.children.test_data import brood
 from tests.system.e2e.files.test_backups import call, deploy, numbers
 from tests.system.e2e.files.test_chains import DURABLE, FLAGS, download
 from tests.system.e2e.files.test_copies import directory, files
-from tests.system.e2e.files.test_full_disks import MIB, SMALL_RESERVE
 from tests.system.e2e.files.test_object_store import OnSmallDisks, Relay, relayed
 
+MIB = 1 << 20
 pytestmark = [
     pytest.mark.timeout(180),
     pytest.mark.cluster(kind=Cluster, servers=1, agents=1, server_flags=FLAGS),
@@ -93,12 +93,12 @@ def test_stalled_uploads_hold_up_no_small_write_and_the_largest_is_named(cluster
             each.result()
 
 
-@pytest.mark.cluster(kind=OnSmallDisks, servers=1, agents=1, server_flags=SMALL_RESERVE)
+@pytest.mark.cluster(kind=OnSmallDisks, servers=1, agents=1, server_flags=FLAGS)
 def test_a_nearly_full_store_refuses_the_largest_key_first(cluster):
     deploy(cluster, saves=DURABLE | {"keep": "0s"})
     call(cluster, "room/large", f"head -c {16 * MIB} /dev/urandom >video")
     call(cluster, "room/small", "echo a >notes")
-    cluster.disks[1].fill(leave=37 * MIB)  # saves leave 32 MiB, and the large key's 40
+    cluster.disks[1].fill(leave=134 * MIB)  # saves leave 128 MiB, and the large key's 136
     large = directory(cluster, "n1", "room/large")
     (large / "notes").write_text("a")
     path = "/v1/services/room/workers/large/call?timeout_ms=1000"
