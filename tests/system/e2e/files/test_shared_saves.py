@@ -1,7 +1,6 @@
 """What one key's files cost the others: indexes, upload slots and the server's disk."""
 
 import concurrent.futures
-import os
 import threading
 
 import pytest
