@@ -91,7 +91,7 @@ ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
     "delegate the cgroup controller to the node's agent, place the child elsewhere, or remove the "
     "limit")
 ROW(LIMIT_EXCEEDED, WARNING, CHILD,
-    "A child has reached one of its limits in the last five minutes",
+    "A child has recently reached one of its limits, or its share of a pool",
     "raise the limit, or stop or remove the child")
 ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library", "brood restart {}")
 ROW(OUTDATED_SECRET, WARNING, CHILD, "A child runs with an outdated or discarded secret",
