@@ -8,6 +8,7 @@
 #include "lib/base/log/log.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <malloc.h>
 #include <signal.h>
 #include <sys/file.h>
 #include <unistd.h>
@@ -86,6 +87,10 @@ int agent_main(const struct agent_options *options)
     signal(SIGXFSZ, SIG_IGN); /* at the file size limit, fail the write and keep running */
     descriptor_table_enlarge();
     log_start("agent");
+    /* Otherwise glibc raises both to the size of a large file index, and keeps that much per
+     * thread. */
+    mallopt(M_MMAP_THRESHOLD, 512 * 1024);
+    mallopt(M_TRIM_THRESHOLD, 1024 * 1024);
     uv_loop_init(&agent.loop);
     bool opened = agent_open(&agent, options, &error);
     if (opened && warden_link_announce(agent.warden.link, WARDEN_SERVING, &error)) {

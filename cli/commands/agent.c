@@ -25,6 +25,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#if !GLIB_CHECK_VERSION(2, 76, 0)
+/* These versions have an allocator of their own, which would keep most of the memory of a file
+ * index that has given way. It can be switched off only before GLib's constructor runs. */
+static void prefer_malloc(int count, char **arguments, char **environment)
+{
+    (void)environment;
+    if (count < 2 || strcmp(arguments[1], "agent-process") != 0) return;
+    G_GNUC_BEGIN_IGNORE_DEPRECATIONS
+    g_slice_set_config(G_SLICE_CONFIG_ALWAYS_MALLOC, 1);
+    G_GNUC_END_IGNORE_DEPRECATIONS
+}
+[[gnu::section(".preinit_array"), gnu::used]] static typeof(prefer_malloc) *const at_load =
+    prefer_malloc;
+#endif
+
 #define RELOAD_TIMEOUT_MS 80000       /* for two reloads; less than systemd waits */
 #define STOP_WITHIN_DEFAULT_MS 600000 /* the most that databases need */
 
