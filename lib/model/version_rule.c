@@ -66,8 +66,29 @@ uint64_t version_kept_ms(const GArray *versions, size_t at, uint64_t keep_ms)
 enum standing {
     STANDING_EXPIRED,
     STANDING_KEPT, /* while there is space */
+    STANDING_UNDO, /* see find_undo; it needs no space, but gives way on a full disk */
     STANDING_HELD,
 };
+
+static uint64_t find_age_ms(const struct version *version, const struct version_rule *rule)
+{
+    return rule->steady_ms - MIN(version->replaced_ms, rule->steady_ms);
+}
+
+/* The position of the version that undoes a large deletion of the last day, or 0. A deletion can
+ * span several saves, so an older version is preferred if it is much larger again. */
+static size_t find_undo(const struct version_list *list, const struct version_rule *rule)
+{
+    size_t undo = 0;
+    for (size_t at = 1; at < list->versions->len; at++) {
+        const struct version *version = &version_list_at(list, at)->version;
+        uint64_t later_bytes = version_list_at(list, undo)->version.size_bytes;
+        if (find_age_ms(version, rule) < MIN(rule->keep_ms, VERSION_HOLD_MS) &&
+            version->size_bytes > later_bytes + rule->files_bytes / 4)
+            undo = at;
+    }
+    return undo;
+}
 
 /* One for each version, for g_free. */
 static enum standing *find_standings(const struct version_list *list,
@@ -75,12 +96,14 @@ static enum standing *find_standings(const struct version_list *list,
 {
     enum standing *standings = g_new(enum standing, list->versions->len + 1);
     bool follows_checkpoint = false;
+    size_t undo = find_undo(list, rule);
     standings[0] = STANDING_HELD;
     for (size_t at = 1; at < list->versions->len; at++) {
         const struct version *version = &version_list_at(list, at)->version;
-        uint64_t age_ms = rule->steady_ms - MIN(version->replaced_ms, rule->steady_ms);
+        uint64_t age_ms = find_age_ms(version, rule);
         if (version->number == rule->pinned || age_ms < find_held_ms(version, follows_checkpoint))
             standings[at] = STANDING_HELD;
+        else if (at == undo) standings[at] = STANDING_UNDO;
         else if (age_ms < find_kept_ms(version, at, follows_checkpoint, rule->keep_ms))
             standings[at] = STANDING_KEPT;
         else standings[at] = STANDING_EXPIRED;
@@ -127,19 +150,22 @@ static void drop_expired(struct version_list *list, const struct version_rule *r
 
 static bool is_reserved(const struct version_list *list, const enum standing *standings, size_t at)
 {
-    return standings[at] == STANDING_HELD ||
+    return standings[at] >= STANDING_UNDO ||
            version_list_at(list, at)->version.last_checkpoint != 0;
 }
 
 /* What checkpoints and held versions take besides the newest one is not charged to the others, as
  * long as it fits into the space once more. However large the newest one is, it leaves the others
- * half of the space, so that one upload does not cost a child its history. */
+ * half of the space, so that one upload does not cost a child its history. The version that
+ * undoes a deletion counts as part of the newest one, so that the deletion does not either. */
 static uint64_t extend_space(struct version_list *list, const enum standing *standings,
-                             uint64_t space_bytes)
+                             const struct version_rule *rule)
 {
+    uint64_t space_bytes = rule->files_bytes;
     if (!exceeds_files_space(list, space_bytes)) return space_bytes;
+    size_t undo = find_undo(list, rule);
     for (size_t at = 1; at < list->versions->len; at++)
-        version_list_at(list, at)->is_dropped = true;
+        version_list_at(list, at)->is_dropped = at != undo;
     uint64_t newest_bytes = version_list_used_bytes(list);
     for (size_t at = 1; at < list->versions->len; at++)
         version_list_at(list, at)->is_dropped = !is_reserved(list, standings, at);
@@ -155,7 +181,7 @@ static uint64_t extend_space(struct version_list *list, const enum standing *sta
 static void drop_oversized(struct version_list *list, const struct version_rule *rule)
 {
     g_autofree enum standing *standings = find_standings(list, rule);
-    uint64_t files_bytes = extend_space(list, standings, rule->files_bytes);
+    uint64_t files_bytes = extend_space(list, standings, rule);
     if (!exceeds_files_space(list, files_bytes)) return;
     for (size_t at = 1; at < list->versions->len; at++) {
         struct listed_version *listed = version_list_at(list, at);
@@ -170,12 +196,12 @@ static void make_space(struct version_list *list, const struct version_rule *rul
                        bool takes_checkpoints)
 {
     g_autofree enum standing *standings = find_standings(list, rule);
-    uint64_t files_bytes = extend_space(list, standings, rule->files_bytes);
+    uint64_t files_bytes = extend_space(list, standings, rule);
     for (size_t at = list->versions->len; at-- > 1;) {
         bool lacks_files_space = exceeds_files_space(list, files_bytes);
         bool lacks_state_space = count_state_bytes(list) > rule->state_bytes;
         if (!lacks_files_space && !lacks_state_space) return;
-        if (takes_checkpoints ? standings[at] == STANDING_HELD : is_reserved(list, standings, at))
+        if (takes_checkpoints ? standings[at] >= STANDING_UNDO : is_reserved(list, standings, at))
             continue;
         struct listed_version *listed = version_list_at(list, at);
         listed->is_dropped = (lacks_files_space && has_other_files(list, at)) ||

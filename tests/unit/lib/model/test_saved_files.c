@@ -364,8 +364,47 @@ START_TEST(a_save_above_the_disk_limit_does_not_displace_the_history)
     save_base(&files, 3 * WHOLE_BYTES, &rule);
     ck_assert_uint_eq(saved_files_count(files), 2);
     save_base(&files, 1000, &rule);
+    ck_assert_uint_eq(saved_files_count(files), 3);
+    rule.steady_ms += VERSION_HOLD_MS;
+    rule.keep_ms = VERSION_KEEP_ALL;
+    expire(&files, rule);
     for (uint64_t number = 1; number <= 3; number++)
         ck_assert_int_eq(saved_files_find(files, number).number != 0, number != 2);
+}
+END_TEST
+
+/* Just above the limit, as with a quota, and far above it. */
+START_TEST(a_large_deletion_can_be_undone_for_a_day)
+{
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    struct version_rule rule = rule_at(1);
+    rule.files_bytes = (uint64_t[]){WHOLE_BYTES - 4096, WHOLE_BYTES / 2}[_i];
+    for (int count = 0; count < 3; count++)
+        save_under(&files, NULL, 8192, &rule);
+    save_base(&files, 1000, &rule);
+    ck_assert_uint_eq(saved_files_count(files), 4);
+
+    rule.steady_ms += VERSION_HOLD_MS - 1;
+    for (int count = 0; count < 30; count++)
+        save_base(&files, rule.files_bytes / 5, &rule);
+    ck_assert_uint_eq(saved_files_find(files, 3).size_bytes, WHOLE_BYTES);
+    rule.steady_ms += 1;
+    expire(&files, rule);
+    ck_assert_uint_le(saved_files_used_bytes(files), rule.files_bytes);
+}
+END_TEST
+
+START_TEST(of_many_large_deletions_only_one_exceeds_the_space)
+{
+    g_autoptr(saved_files_scope) files = saved_files_new(7);
+    struct version_rule rule = rule_at(1);
+    rule.files_bytes = WHOLE_BYTES;
+    for (uint64_t number = 1; number < 40; number += 2) {
+        save_base(&files, 3 * WHOLE_BYTES, &rule);
+        save_base(&files, 1000, &rule);
+        ck_assert_uint_eq(saved_files_find(files, number).number, number);
+        ck_assert_uint_le(saved_files_used_bytes(files), 4 * WHOLE_BYTES);
+    }
 }
 END_TEST
 
@@ -542,6 +581,8 @@ Suite *saved_files_suite(void)
     tcase_add_test(tests,
                    a_key_that_is_used_for_an_hour_a_day_has_a_version_of_each_day_of_the_last_week);
     tcase_add_test(tests, a_save_above_the_disk_limit_does_not_displace_the_history);
+    tcase_add_loop_test(tests, a_large_deletion_can_be_undone_for_a_day, 0, 2);
+    tcase_add_test(tests, of_many_large_deletions_only_one_exceeds_the_space);
     tcase_add_test(tests, a_key_that_always_writes_has_a_bounded_number_of_versions);
     tcase_add_test(tests, a_version_ages_from_its_replacement_and_in_steady_time);
     tcase_add_test(tests, the_oldest_versions_give_way_but_not_those_that_are_held);
