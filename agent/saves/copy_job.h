@@ -73,9 +73,10 @@ struct copy_job {
     bool is_unassigned;
     bool has_new_saves; /* the record's `saves` have changed since the last job */
     enum save_size slot, wanted_size;
-    uint64_t changed_bytes;    /* that the capture has found so far */
-    uint64_t queued_ms;        /* since when it waits for a slot */
-    uint64_t index_room_bytes; /* see index_pool.c */
+    uint64_t changed_bytes;      /* that the capture has found so far */
+    uint64_t queued_ms;          /* since when it waits for a slot */
+    uint64_t index_room_bytes;   /* see index_pool.c */
+    uint64_t unread_index_bytes; /* the estimate by which it has got in line for a turn */
     bool has_index_turn;
     uint64_t freeze_ms, thaw_ms; /* when it was frozen, if it was */
     struct file_capture *capture;

@@ -26,7 +26,8 @@ static void admit_queued(struct saves *saves);
 
 static GQueue *queue_of(const struct copy *copy)
 {
-    if (copy->job->outcome == OUTCOME_NEEDS_TURN) return &copy->saves->indexes.queued;
+    if (copy->job->outcome == OUTCOME_NEEDS_TURN)
+        return &copy->saves->indexes.queued[index_pool_class(copy->job)];
     return &copy->saves->queued[copy->job->wanted_size];
 }
 
@@ -387,16 +388,23 @@ static void queue_save(struct copy *copy)
     copy->job->queued_ms = clock_boot_ms();
     enter(copy, COPY_QUEUED);
     admit_queued(saves);
-    if (copy->phase != COPY_QUEUED || copy->job->changed_bytes == 0) return;
+    if (copy->phase != COPY_QUEUED) return;
+    if (copy->job->changed_bytes == 0 && copy->job->outcome != OUTCOME_NEEDS_TURN) return;
     saves->queue_review_ms = MIN(saves->queue_review_ms, copy->job->queued_ms + LONG_WAIT_MS);
     saves_set_timer(saves);
 }
 
-static void name_largest_upload(const struct saves *saves, enum save_size size)
+static bool holds_up(const struct copy_job *job, const struct copy_job *waiting)
+{
+    if (waiting->outcome != OUTCOME_NEEDS_TURN) return job->slot == waiting->wanted_size;
+    return job->has_index_turn && index_pool_class(job) == index_pool_class(waiting);
+}
+
+static void name_largest_upload(const struct saves *saves, const struct copy_job *waiting)
 {
     const struct copy *largest = NULL;
     EACH_HASH_VALUE (const struct copy, copy, saves->copies)
-        if (copy->phase == COPY_UPLOADING && copy->job->slot == size &&
+        if (copy->phase == COPY_UPLOADING && holds_up(copy->job, waiting) &&
             (largest == NULL || copy->job->changed_bytes > largest->job->changed_bytes))
             largest = copy;
     if (largest == NULL || !manager_has_child(saves->options.manager, largest->name)) return;
@@ -406,16 +414,22 @@ static void name_largest_upload(const struct saves *saves, enum save_size size)
                             saves->options.data);
 }
 
+static void review_queue(struct saves *saves, GQueue *queue)
+{
+    const struct copy *first = g_queue_peek_head(queue);
+    if (first == NULL) return;
+    uint64_t now_ms = clock_boot_ms();
+    if (first->job->queued_ms + LONG_WAIT_MS <= now_ms) name_largest_upload(saves, first->job);
+    saves->queue_review_ms = now_ms + LONG_WAIT_MS;
+}
+
 void copy_review_queues(struct saves *saves)
 {
-    uint64_t now_ms = clock_boot_ms();
     saves->queue_review_ms = COPY_NOT_DUE;
-    for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++) {
-        const struct copy *first = g_queue_peek_head(&saves->queued[size]);
-        if (first == NULL) continue;
-        if (first->job->queued_ms + LONG_WAIT_MS <= now_ms) name_largest_upload(saves, size);
-        saves->queue_review_ms = now_ms + LONG_WAIT_MS;
-    }
+    for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++)
+        review_queue(saves, &saves->queued[size]);
+    EACH_IN (GQueue, queue, saves->indexes.queued, INDEX_CLASSES)
+        review_queue(saves, queue);
 }
 
 static void follow_capture(struct copy *copy)
@@ -489,11 +503,11 @@ static void admit(struct copy *copy)
 static void admit_queued(struct saves *saves)
 {
     struct copy *copy;
-    while ((copy = g_queue_peek_head(&saves->indexes.queued)) != NULL &&
-           index_pool_take_turn(copy)) {
-        copy->lane = LANE_LARGE;
-        run_step(copy, COPY_CHECKING, saves->lanes[LANE_LARGE].checks, copy_job_check);
-    }
+    EACH_IN (GQueue, queue, saves->indexes.queued, INDEX_CLASSES)
+        while ((copy = g_queue_peek_head(queue)) != NULL && index_pool_take_turn(copy)) {
+            copy->lane = LANE_LARGE;
+            run_step(copy, COPY_CHECKING, saves->lanes[LANE_LARGE].checks, copy_job_check);
+        }
     for (enum save_size size = SAVE_SMALL; size < SAVE_SIZES; size++)
         while ((copy = g_queue_peek_head(&saves->queued[size])) != NULL &&
                save_slots_exchange(&saves->node->slots, &copy->job->slot, size))

@@ -31,8 +31,10 @@ static bool load_memory(struct copy_job *job)
     bool needs_all = memory->index == NULL || job->has_new_saves;
     if (memory->index == NULL && files_version_content(version) != 0) {
         g_autofree char *path = copy_job_index_path(job);
-        if (!job->has_index_turn && file_index_estimate_bytes(path) > job->index_room_bytes)
-            return false;
+        if (!job->has_index_turn) {
+            job->unread_index_bytes = file_index_estimate_bytes(path);
+            if (job->unread_index_bytes > job->index_room_bytes) return false;
+        }
         memory->index = file_index_read(path, NULL);
     }
     if (memory->index == NULL) memory->index = file_index_new();

@@ -2,7 +2,8 @@
  *
  * An index within a child's share is always kept. The larger ones have a pool, and if that is
  * exceeded, the largest are freed. Each has a file, from which a later save reads it again. If it
- * does not fit the pool then, that save needs one of a few turns. */
+ * does not fit the pool then, that save needs one of a few turns. It keeps that during its upload,
+ * so indexes of different sizes have separate turns. */
 #include "agent/saves/saves_internal.h"
 #include "lib/base/compare.h"
 #include "lib/base/each.h"
@@ -11,17 +12,23 @@
 
 #define SHARE_BYTES (UINT64_C(1) << 20)
 #define POOL_BYTES (UINT64_C(64) << 20)
-#define TURNS 2
+#define TURNS 2 /* of each class */
 
 uint64_t index_pool_room_bytes(const struct saves *saves)
 {
     return MAX(SHARE_BYTES, POOL_BYTES - MIN(POOL_BYTES, saves->indexes.bytes));
 }
 
+unsigned index_pool_class(const struct copy_job *job)
+{
+    return MIN((g_bit_storage(job->unread_index_bytes / SHARE_BYTES) - 1) / 2, INDEX_CLASSES - 1);
+}
+
 bool index_pool_take_turn(struct copy *copy)
 {
-    if (copy->saves->indexes.turns == TURNS) return false;
-    copy->saves->indexes.turns++;
+    unsigned *turns = &copy->saves->indexes.turns[index_pool_class(copy->job)];
+    if (*turns == TURNS) return false;
+    *turns += 1;
     copy->job->has_index_turn = true;
     return true;
 }
@@ -85,7 +92,7 @@ static int compare_largest_first(const void *one, const void *other)
 void index_pool_settle(struct copy *copy, struct copy_job *job)
 {
     auto pool = &copy->saves->indexes;
-    if (job->has_index_turn) pool->turns--;
+    if (job->has_index_turn) pool->turns[index_pool_class(job)]--;
     if (job->memory.index_bytes > SHARE_BYTES) free_index(copy->saves, &job->memory);
     set_pooled(copy, copy->memory.index_bytes);
     if (pool->bytes <= POOL_BYTES) return;

@@ -86,6 +86,8 @@ enum saves_stage {
 /* Whether the servers have been told in this session that all copies were reported. */
 enum sweep_completion { SWEEP_COMPLETE_NONE, SWEEP_COMPLETE_OWED, SWEEP_COMPLETE_SENT };
 
+#define INDEX_CLASSES 4 /* see index_pool_class */
+
 struct saves {
     struct saves_options options;
     struct copy_node *node;
@@ -108,8 +110,8 @@ struct saves {
     struct {
         GList *holders; /* struct copy with pooled_bytes */
         uint64_t bytes;
-        unsigned turns; /* jobs that have one */
-        GQueue queued;  /* struct copy in COPY_QUEUED that wait for one */
+        unsigned turns[INDEX_CLASSES]; /* jobs that have one */
+        GQueue queued[INDEX_CLASSES];  /* struct copy in COPY_QUEUED that wait for one */
     } indexes;
     struct save_counts counts;
     struct {
@@ -175,6 +177,8 @@ void sweep_add(struct copy *copy);
 /* index_pool.c */
 /* The largest index that a job may read without a turn. */
 uint64_t index_pool_room_bytes(const struct saves *saves);
+/* Which turns the job needs or has. Each class is for indexes four times as large as the last. */
+unsigned index_pool_class(const struct copy_job *job);
 /* Gives the copy's job a turn, and returns true, if one is free. */
 bool index_pool_take_turn(struct copy *copy);
 /* Call it after each step of the copy's job. */
@@ -184,7 +188,7 @@ void index_pool_count(struct copy *copy);
 void index_pool_settle(struct copy *copy, struct copy_job *job);
 
 /* copy_operations.c */
-/* Names the largest holder of the slots for which a save has been waiting for long. */
+/* Names the largest holder of the slots or turns for which a save has been waiting for long. */
 void copy_review_queues(struct saves *saves);
 /* Begins the next operation of an idle copy that is due, or sets its due time. May free it. */
 void copy_advance(struct copy *copy);
