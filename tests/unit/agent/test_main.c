@@ -26,9 +26,7 @@ int main(void)
         suite_agent_http,     suite_channel_line,
         suite_channel,        suite_stop_signal,
         suite_copy_rules,     suite_leave_state,
-        suite_start_queue,
-        suite_copy_rules,     suite_write_share,
-        suite_leave_state,
+        suite_start_queue,    suite_write_share,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }
