@@ -1,7 +1,9 @@
 #include "agent/local_data/data_directory.h"
 #include "lib/base/files/autoclose.h"
 #include "lib/base/files/tenancy.h"
+#include "lib/base/files/user_quotas.h"
 #include "lib/model/file_name.h"
+#include "lib/model/spec/isolation.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -201,5 +203,9 @@ bool data_directory_prepare(const char *path, const Brood__Assignment *assignmen
     if (secured && !claim_for_user(path, start, failure)) return false;
     if (!make_for_user(path, start, failure)) return false;
     if (secured) record_workload(path, assignment);
+    /* A key that is no longer isolated can keep its user, but must not keep that user's quota. */
+    if (assignment->key_index != 0 && !spec_is_isolated(assignment->spec) && start->set_user &&
+        start->uid - DYNAMIC_UID_FIRST < DYNAMIC_UID_COUNT)
+        user_quotas_clear(path, start->uid);
     return true;
 }

@@ -5,6 +5,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/random.h"
+#include "raft_fsm/store/object_settings.h"
 #include <string.h>
 
 #define PAGE_KEYS 1000

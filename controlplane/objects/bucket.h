@@ -8,8 +8,6 @@
 #include "lib/model/auth/secret_sealing.h"
 #include "lib/model/schema/storage.pb-c.h"
 
-#define BUCKET_OBJECT_BYTES_MAX (UINT64_C(5) << 30) /* S3's limit for one PUT */
-
 struct bucket;
 /* `settings` must have passed bucket_settings_check. Borrows `http`, and sends no request. NULL
  * with an error if `keys` (may be NULL) cannot open the secret. */

@@ -16,6 +16,8 @@
 #define OBJECT_KEY_NAME "=objects"
 #define BUCKET_SECRET_NAME "=bucket"
 
+#define BUCKET_OBJECT_BYTES_MAX (UINT64_C(5) << 30) /* S3's limit for one PUT */
+
 enum store_phase {
     STORE_SETTLED,
     STORE_COPYING,  /* objects may be only in the previous store */

@@ -2,6 +2,7 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/base/size_text.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/expose.h"
@@ -9,6 +10,7 @@
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/affinity.h"
 #include "raft_fsm/store/data_claims.h"
+#include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/workloads.h"
 #include <string.h>
@@ -212,7 +214,8 @@ static void check_enforcement(struct node_survey *survey, const Brood__ChildSpec
 static void check_quotas(struct node_survey *survey, const Brood__ChildSpec *spec, bool is_key,
                          GPtrArray *warnings)
 {
-    if (isolation_limits(spec, is_key && isolation_is_wanted(spec, true)).disk_bytes == 0) return;
+    if (!isolation_is_wanted(spec, is_key) || isolation_limits(spec, is_key).disk_bytes == 0)
+        return;
     if (!is_key) {
         add_once(warnings, g_strdup("its disk limit applies only while a node's disk is nearly "
                                     "full, because only the keys of a service get quotas"));
@@ -229,6 +232,20 @@ static void check_quotas(struct node_survey *survey, const Brood__ChildSpec *spe
                                                   node->name, QUOTAS_REMEDY));
         return;
     }
+}
+
+static void check_saved_size(const struct state *state, const Brood__ChildSpec *spec,
+                             GPtrArray *warnings)
+{
+    if (!spec_is_saved(spec) || spec_saves(spec)->n_exclude > 0) return;
+    const Brood__ObjectStoreSettings *store = state_object_settings(state);
+    bool has_bucket = store != NULL && store->bucket != NULL;
+    uint64_t most_bytes = has_bucket ? BUCKET_OBJECT_BYTES_MAX : LIMIT_FILES_BYTES;
+    if (isolation_limits(spec, false).disk_bytes <= most_bytes) return;
+    add_once(warnings, g_strdup_printf("limits.disk is above the %s that %s; lower it, or list "
+                                       "what need not be saved in saves.exclude",
+                                       size_text(most_bytes).text,
+                                       has_bucket ? "a bucket takes in one save" : "can be saved"));
 }
 
 /* Why the child is not isolated on this node, or does not start there. For g_free; or NULL. */
@@ -278,6 +295,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
                                         size_text(survey->most_memory_bytes).text));
     check_enforcement(survey, spec, is_key, found);
     check_quotas(survey, spec, is_key, found);
+    check_saved_size(survey->state, spec, found);
     check_isolation(survey, spec, is_key, found);
     if (target != NULL && state_child(survey->state, target) == NULL && !is_planned(survey, target))
         g_ptr_array_add(found, state_target_absence(survey->state, target));

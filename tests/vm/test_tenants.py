@@ -229,9 +229,9 @@ def test_a_quota_fails_the_write_but_never_the_start(cluster):
     shell(cluster, "mallory", "touch big")
     for _ in range(3):
         attempt(cluster, "mallory", fill)
-        assert "quota exceeded" in attempt(cluster, "mallory", "head -c 1M /dev/zero >>big").stderr
+        assert "quota exceeded" in attempt(cluster, "mallory", "head -c 3M /dev/zero >>big").stderr
         restart()
-    assert int(shell(cluster, "mallory", "du -sm . | cut -f1")) <= 8 + 4
+    assert int(shell(cluster, "mallory", "du -sm . | cut -f1")) <= 8 + 6
 
     # The saved files, which exceed a lowered limit, are restored.
     cluster.deploy(**spec | {"limits": {"disk_bytes": 1 << 20}})

@@ -36,6 +36,7 @@ struct disk_limit {
     uint64_t due_ms, reminder_ms;
     uint64_t cpu_us; /* the child's CPU time, without the runner's, when it was last active */
 
+    bool is_unmeasurable;              /* as of the last walk */
     struct disk_walk *walk;            /* NULL: none is in progress */
     uint64_t measured_ms;              /* when the last one ended; 0: the next is due at once */
     uint64_t measured_cpu_us, cost_us; /* `cpu_us` when it began, and the CPU time that it took */
@@ -97,7 +98,8 @@ static bool continue_walk(struct disk_limit *limit, const struct space *space)
     g_clear_pointer(&limit->walk, disk_walk_free);
     limit->measured_ms = clock_boot_ms();
     /* A child that cannot be measured answers for all that is written to the disk. */
-    if (used_bytes == UINT64_MAX) used_bytes = limit->guard.limit_bytes + space->used_bytes;
+    limit->is_unmeasurable = used_bytes == UINT64_MAX;
+    if (limit->is_unmeasurable) used_bytes = limit->guard.limit_bytes + space->used_bytes;
     disk_guard_see_usage(&limit->guard, used_bytes, space->free_bytes);
     return true;
 }
@@ -148,6 +150,17 @@ static uint64_t guard_disk(struct disk_limit *limit, bool knows_cpu)
     return disk_guard_safe_ms(&limit->guard, space.headroom_bytes);
 }
 
+static char *describe_cause(const struct disk_limit *limit)
+{
+    if (limit->quota != NULL) return disk_quota_describe(limit->quota);
+    return g_strdup_printf("%s its disk limit of %s (limits.disk)",
+                           limit->is_unmeasurable
+                               ? "has too many or too deeply nested files to be measured, so all "
+                                 "that is written to the node's disk counts towards"
+                               : "reached",
+                           size_text(limit->guard.limit_bytes).text);
+}
+
 static const char *describe_effect(const struct disk_limit *limit)
 {
     switch (limit->guard.restraint) {
@@ -184,8 +197,8 @@ char *disk_limit_run(struct disk_limit *limit, uint64_t cpu_us)
     if (limit->guard.restraint == before && (before == DISK_WITHIN || now_ms < limit->reminder_ms))
         return NULL;
     limit->reminder_ms = now_ms + REMINDER_MS;
-    return g_strdup_printf("reached its disk limit of %s (limits.disk), %s",
-                           size_text(limit->guard.limit_bytes).text, describe_effect(limit));
+    g_autofree char *cause = describe_cause(limit);
+    return g_strdup_printf("%s, %s", cause, describe_effect(limit));
 }
 
 bool disk_limit_demands_kill(const struct disk_limit *limit)
@@ -259,11 +272,14 @@ struct disk_limit *disk_limit_open(struct exec_context *context, struct start_fa
         return NULL;
     }
     limit.guard.limit_bytes = find_limit_bytes(&limit);
+    bool is_all_saved = spec_is_saved(context->spec) && spec_saves(context->spec)->n_exclude == 0;
     /* The replicas of a service have one user, and so could not have a quota each. */
     if (spec_is_isolated_key(context->spec) && user_quotas_are_enforced(data_path) &&
         is_on_one_device(limit.roots))
         limit.quota = disk_quota_open(data_directory(&limit), context->request->uid,
-                                      limit.guard.limit_bytes, spec_is_saved(context->spec));
+                                      limit.guard.limit_bytes, is_all_saved);
+    if (limit.quota == NULL && spec_is_key(context->spec))
+        user_quotas_clear(data_path, context->request->uid); /* of an earlier start */
     if (limit.quota == NULL) guard_start(&limit);
     return g_memdup2(&limit, sizeof limit);
 }

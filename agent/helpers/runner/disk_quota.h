@@ -9,8 +9,10 @@ struct disk_quota;
 /* Sets the quota for a start. Borrows `directory`, the key's open data directory, in which it
  * records the ceilings. Returns NULL if the kernel refuses. Lasts as long as the process. */
 struct disk_quota *disk_quota_open(int directory, uint32_t uid, uint64_t limit_bytes,
-                                   bool is_saved);
+                                   bool is_all_saved);
 /* Adapts the quota to the present usage. Returns whether the key has reached its limit. */
 bool disk_quota_follow(struct disk_quota *quota);
+/* Says which limit it has reached last, for g_free. */
+char *disk_quota_describe(const struct disk_quota *quota);
 
 #endif

@@ -2,6 +2,7 @@
 #include "agent/isolation/decide/disk_rules.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/proc.h"
+#include "lib/model/limits.h"
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -11,7 +12,8 @@
 #include <unistd.h>
 
 #define ENTRIES_PER_STEP 256
-#define DEPTH_MAX 256 /* each level holds a descriptor */
+/* Enough for every path that can be saved. Each level holds a descriptor. */
+#define DEPTH_MAX (LIMIT_PATH_BYTES / 2 + 2)
 #define DESCRIPTORS_MAX 2000000
 #define BLOCK_BYTES 512
 

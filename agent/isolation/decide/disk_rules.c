@@ -7,21 +7,24 @@
 
 #define STEPS 16 /* between the limit and the ceiling */
 #define STEP_INODES 64
+#define RESERVED_STEPS (4 * STEPS) /* below what can be saved; the rest is for renewals */
 
 #define FASTEST_BYTES_PER_MS (4 * MIB)
 #define SAFE_MIN_MS 20
 
 /* ---------------------------------------------------------------- with quotas */
 
-struct allowance allowance_of_bytes(uint64_t limit_bytes)
+struct allowance allowance_of_bytes(uint64_t limit_bytes, bool is_all_saved)
 {
-    return (struct allowance){.limit = limit_bytes,
-                              .step = CLAMP(limit_bytes / 256, 256 * KIB, 4 * MIB)};
+    /* XFS needs room for the worst case of each operation, about 240 KiB for a new name. */
+    uint64_t step = CLAMP(limit_bytes / 256, MIB, 4 * MIB);
+    uint64_t most = is_all_saved ? LIMIT_FILES_BYTES - RESERVED_STEPS * step : UINT64_MAX;
+    return (struct allowance){.limit = MIN(limit_bytes, most), .step = step};
 }
 
-struct allowance allowance_of_inodes(uint64_t limit_bytes, bool is_saved)
+struct allowance allowance_of_inodes(uint64_t limit_bytes, bool is_all_saved)
 {
-    uint64_t most = is_saved ? LIMIT_FILES_ENTRIES - STEPS * STEP_INODES : UINT64_MAX;
+    uint64_t most = is_all_saved ? LIMIT_FILES_ENTRIES - RESERVED_STEPS * STEP_INODES : UINT64_MAX;
     return (struct allowance){.limit = MIN(limit_bytes / DISK_ENTRY_BYTES, most),
                               .step = STEP_INODES};
 }
@@ -39,6 +42,14 @@ void allowance_grant(struct allowance *allowance, uint64_t used)
     allowance->quota = MAX(allowance->limit, used + room);
 }
 
+bool allowance_renew(struct allowance *allowance, uint64_t used)
+{
+    if (allowance->quota >= used + allowance->step) return false;
+    allowance->quota = used + allowance->step;
+    allowance->ceiling = MAX(allowance->ceiling, allowance->quota);
+    return true;
+}
+
 void allowance_follow(struct allowance *allowance, uint64_t used, uint64_t used_before)
 {
     /* A writer that is still at work would use up the allowance. */
@@ -49,7 +60,7 @@ void allowance_follow(struct allowance *allowance, uint64_t used, uint64_t used_
 
 bool allowance_is_reached(const struct allowance *allowance, uint64_t used)
 {
-    return used >= allowance->limit - allowance->limit / 16;
+    return used >= allowance->limit - MIN(allowance->step, allowance->limit / 16);
 }
 
 /* ---------------------------------------------------------------- without quotas */

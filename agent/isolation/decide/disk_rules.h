@@ -19,11 +19,14 @@ struct allowance {
     uint64_t quota;   /* what the kernel must enforce */
 };
 
-struct allowance allowance_of_bytes(uint64_t limit_bytes);
-/* With `is_saved`, the ceiling is below the number of entries that can be saved. */
-struct allowance allowance_of_inodes(uint64_t limit_bytes, bool is_saved);
+/* With `is_all_saved`, the ceiling is below what can be saved, so that a write fails first. */
+struct allowance allowance_of_bytes(uint64_t limit_bytes, bool is_all_saved);
+struct allowance allowance_of_inodes(uint64_t limit_bytes, bool is_all_saved);
 /* Sets `quota` and `ceiling` for a start. */
 void allowance_grant(struct allowance *allowance, uint64_t used);
+/* After a grant, raises both so that a whole step is free. Returns false if that was so already.
+ * Only the caller's rate bounds the growth. */
+bool allowance_renew(struct allowance *allowance, uint64_t used);
 /* Updates them while the key runs. `used_before` is from the previous call. */
 void allowance_follow(struct allowance *allowance, uint64_t used, uint64_t used_before);
 /* Whether the limit counts as reached. A write can fail somewhat below it. */

@@ -40,3 +40,9 @@ bool user_quotas_set(int file, uint32_t uid, struct quota_amounts limits)
                              .dqb_valid = QIF_LIMITS};
     return control(file, Q_SETQUOTA, uid, &quota);
 }
+
+void user_quotas_clear(const char *path, uint32_t uid)
+{
+    autoclose int file = open(path, O_PATH | O_CLOEXEC);
+    user_quotas_set(file, uid, (struct quota_amounts){0});
+}

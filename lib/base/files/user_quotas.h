@@ -15,5 +15,7 @@ bool user_quotas_are_enforced(const char *path);
 /* These need root, and take any open file of the file system. False with errno. */
 bool user_quotas_read_usage(int file, uint32_t uid, struct quota_amounts *used);
 bool user_quotas_set(int file, uint32_t uid, struct quota_amounts limits);
+/* Removes the user's limits on the file system of `path`. Does nothing without quotas or root. */
+void user_quotas_clear(const char *path, uint32_t uid);
 
 #endif

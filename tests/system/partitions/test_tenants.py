@@ -492,9 +492,12 @@ def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_di
 
 def test_a_key_whose_files_cannot_be_measured_still_starts_and_can_be_purged(cluster):
     go_public(cluster, limits={"disk_bytes": 4 << 20})
-    shell(cluster, "files/mallory", "mkdir -p $(printf 'd/%.0s' $(seq 600))")
+    nest = "mkdir -p $(printf 'd/%.0s' $(seq {}))"
+    shell(cluster, "files/mallory", nest.format(2000))
+    await_limit(cluster, "reached its disk limit of 4 MiB")  # each name counts 4 KiB
+    shell(cluster, "files/mallory", nest.format(2100))
     run(cluster, "restart", "files/mallory")
-    await_limit(cluster, "disk limit of 4 MiB")
+    await_limit(cluster, "too deeply nested files to be measured")
     assert serves(cluster, "mallory")
     run(cluster, "rm", "files", "--purge")
     data = cluster.home("n1") / "agent/data"

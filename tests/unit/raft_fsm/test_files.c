@@ -924,6 +924,28 @@ START_TEST(a_plan_warns_if_files_become_disposable)
 }
 END_TEST
 
+static const struct {
+    const char *fields;
+    size_t warnings; /* one is that it is not isolated */
+} disk_limits[] = {
+    {ON_DEMAND ",'limits':{'disk_bytes':17179869184}", 1},
+    {"'count':1,'files':'saved','limits':{'disk_bytes':17179869184}", 1},
+    {ON_DEMAND ",'limits':{'disk_bytes':17179869185}", 2},
+    {ON_DEMAND ",'limits':{'disk_bytes':17179869185},'saves':{'exclude':['cache']}", 1},
+};
+
+START_TEST(a_plan_warns_if_the_disk_limit_is_more_than_can_be_saved)
+{
+    state_free(state);
+    set_up_nodes();
+    struct apply_result result = apply(state, web_with(1, disk_limits[_i].fields));
+    const Brood__PlanStep *step = result.plan->pdata[0];
+    ck_assert_uint_eq(step->n_warnings, disk_limits[_i].warnings);
+    ck_assert_int_eq(strstr(step->warnings[0], "16 GiB that can be saved") != NULL, _i == 2);
+    apply_result_clear(&result);
+}
+END_TEST
+
 Suite *suite_files(void)
 {
     Suite *suite = suite_create("files");
@@ -970,6 +992,8 @@ Suite *suite_files(void)
     tcase_add_loop_test(
         tests, a_rollback_from_disposable_files_continues_them_only_on_the_same_node, 0, 2);
     tcase_add_test(tests, a_plan_warns_if_files_become_disposable);
+    tcase_add_loop_test(tests, a_plan_warns_if_the_disk_limit_is_more_than_can_be_saved, 0,
+                        G_N_ELEMENTS(disk_limits));
     suite_add_tcase(suite, tests);
     tests = tcase_create("other workloads with saved files");
     tcase_set_timeout(tests, 120);

@@ -247,27 +247,27 @@ END_TEST
 START_TEST(restarts_do_not_accumulate_the_allowance)
 {
     const uint64_t first = (uint64_t[]){8 * MIB, 500 * MIB}[_i];
-    struct allowance bytes = allowance_of_bytes(8 * MIB);
+    struct allowance bytes = allowance_of_bytes(8 * MIB, true);
     uint64_t used = first;
     for (unsigned start = 0; start < 1000; start++) {
         allowance_grant(&bytes, used);
-        if (start < 15) ck_assert_uint_eq(bytes.quota, used + MIB / 4);
+        if (start < 15) ck_assert_uint_eq(bytes.quota, used + MIB);
         used = bytes.quota;
     }
-    ck_assert_uint_le(used, first + 4 * MIB);
+    ck_assert_uint_le(used, first + 16 * MIB);
     allowance_grant(&bytes, used + 8192); /* the file system has added metadata */
     ck_assert_uint_eq(bytes.quota, used + 8192);
 
     allowance_follow(&bytes, MIB, used);
     ck_assert_uint_eq(bytes.quota, 8 * MIB);
     allowance_grant(&bytes, 8 * MIB);
-    ck_assert_uint_eq(bytes.quota, 8 * MIB + MIB / 4);
+    ck_assert_uint_eq(bytes.quota, 9 * MIB);
 }
 END_TEST
 
 START_TEST(a_running_key_gets_one_allowance_when_it_has_stopped_writing)
 {
-    struct allowance bytes = allowance_of_bytes(8 * MIB);
+    struct allowance bytes = allowance_of_bytes(8 * MIB, true);
     allowance_grant(&bytes, 0);
     allowance_follow(&bytes, 8 * MIB, 0);
     ck_assert_uint_eq(bytes.quota, 8 * MIB);
@@ -279,13 +279,48 @@ START_TEST(a_running_key_gets_one_allowance_when_it_has_stopped_writing)
 }
 END_TEST
 
-START_TEST(a_key_gets_no_more_inodes_than_can_be_saved)
+static void use_up_allowances(struct allowance *allowance)
 {
-    struct allowance inodes = allowance_of_inodes(100000 * MIB, true);
     for (unsigned start = 0; start < 100; start++)
-        allowance_grant(&inodes, inodes.quota);
-    ck_assert_uint_le(inodes.quota, LIMIT_FILES_ENTRIES);
-    ck_assert_uint_gt(allowance_of_inodes(100000 * MIB, false).limit, LIMIT_FILES_ENTRIES);
+        allowance_grant(allowance, allowance->quota);
+}
+
+START_TEST(a_renewal_gives_a_key_that_has_nothing_left_one_more_allowance)
+{
+    struct allowance bytes = allowance_of_bytes(8 * MIB, true);
+    allowance_grant(&bytes, 8 * MIB);
+    ck_assert(!allowance_renew(&bytes, 8 * MIB));
+    use_up_allowances(&bytes);
+    for (unsigned day = 0; day < 100; day++) {
+        uint64_t used = bytes.quota;
+        ck_assert(allowance_renew(&bytes, used));
+        ck_assert_uint_eq(bytes.quota, used + MIB);
+        use_up_allowances(&bytes);
+        ck_assert_uint_eq(bytes.quota, used + MIB);
+    }
+}
+END_TEST
+
+START_TEST(a_key_gets_no_more_bytes_or_inodes_than_can_be_saved)
+{
+    auto allowance_of = _i == 0 ? allowance_of_bytes : allowance_of_inodes;
+    const uint64_t most = _i == 0 ? LIMIT_FILES_BYTES : LIMIT_FILES_ENTRIES;
+    struct allowance allowance = allowance_of(100000 * MIB, true);
+    use_up_allowances(&allowance);
+    for (unsigned day = 0; day < 45; day++)
+        allowance_renew(&allowance, allowance.quota);
+    ck_assert_uint_le(allowance.quota, most);
+    ck_assert_uint_gt(allowance_of(100000 * MIB, false).limit, most);
+}
+END_TEST
+
+START_TEST(a_limit_counts_as_reached_only_just_below_it)
+{
+    const struct allowance large = allowance_of_bytes(1024 * MIB, true);
+    ck_assert(allowance_is_reached(&large, 1020 * MIB) &&
+              !allowance_is_reached(&large, 1019 * MIB));
+    const struct allowance small = allowance_of_bytes(MIB, true);
+    ck_assert(allowance_is_reached(&small, MIB) && !allowance_is_reached(&small, MIB / 2));
 }
 END_TEST
 
@@ -391,7 +426,9 @@ Suite *suite_isolation(void)
     tcase_add_test(tests, a_path_that_a_visitor_can_choose_is_no_program);
     tcase_add_loop_test(tests, restarts_do_not_accumulate_the_allowance, 0, 2);
     tcase_add_test(tests, a_running_key_gets_one_allowance_when_it_has_stopped_writing);
-    tcase_add_test(tests, a_key_gets_no_more_inodes_than_can_be_saved);
+    tcase_add_test(tests, a_renewal_gives_a_key_that_has_nothing_left_one_more_allowance);
+    tcase_add_loop_test(tests, a_key_gets_no_more_bytes_or_inodes_than_can_be_saved, 0, 2);
+    tcase_add_test(tests, a_limit_counts_as_reached_only_just_below_it);
     tcase_add_test(tests, a_child_is_restrained_further_only_while_it_grows_on_a_full_disk);
     tcase_add_test(tests, a_disk_is_nearly_full_when_it_lacks_space_or_inodes);
     tcase_add_test(tests, a_child_with_more_flows_may_use_fewer_ports_until_those_are_old);
