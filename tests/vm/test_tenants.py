@@ -151,7 +151,7 @@ def test_a_tenant_exhausts_each_limit_in_turn(cluster):
 
 
 def start_process(cluster, key, mib):
-    """Returns the pid of a new process of the key, or None if that is killed before it has `mib`."""
+    """Returns the pid of a new process of the key, or None if it is killed before it has `mib`."""
     call = f"curl -fsS -H 'Host: {key}--files.apps.test' 127.0.0.1:{PROXY_PORT}/{mib}"
     return json.loads(cluster.guest.run(call))
 

@@ -272,12 +272,13 @@ struct disk_limit *disk_limit_open(struct exec_context *context, struct start_fa
         return NULL;
     }
     limit.guard.limit_bytes = find_limit_bytes(&limit);
+    int directory = data_directory(&limit);
     bool is_all_saved = spec_is_saved(context->spec) && spec_saves(context->spec)->n_exclude == 0;
     /* The replicas of a service have one user, and so could not have a quota each. */
     if (spec_is_isolated_key(context->spec) && user_quotas_are_enforced(data_path) &&
         is_on_one_device(limit.roots))
-        limit.quota = disk_quota_open(data_directory(&limit), context->request->uid,
-                                      limit.guard.limit_bytes, is_all_saved);
+        limit.quota = disk_quota_open(directory, context->request->uid, limit.guard.limit_bytes,
+                                      is_all_saved);
     if (limit.quota == NULL && spec_is_key(context->spec))
         user_quotas_clear(data_path, context->request->uid); /* of an earlier start */
     if (limit.quota == NULL) guard_start(&limit);

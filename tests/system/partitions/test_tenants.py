@@ -476,7 +476,8 @@ def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_di
     assert cluster.child("files/mallory")["pid"] == mallory["pid"]
 
     # Neither small files nor a higher soft limit get around it.
-    grow = "for n in $(seq 9999); do ulimit -Sf unlimited; head -c 1M /dev/zero >$n || :; sleep .02; done"
+    write = "ulimit -Sf unlimited; head -c 1M /dev/zero >$n || :"
+    grow = f"for n in $(seq 9999); do {write}; sleep .02; done"
     attempt(cluster, "files/mallory", grow)
     wait_until("it restarts", lambda: cluster.child("files/mallory")["pid"] != mallory["pid"], 60)
     assert serves(cluster, "mallory") and can_write("alice", "2M")
