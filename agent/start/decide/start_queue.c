@@ -10,7 +10,8 @@
  */
 #define ALLOWANCE_FACTOR 3
 #define ALLOWANCE_MIN_MS 1000u
-#define ALLOWANCE_UNKNOWN_MS 3000u
+#define ALLOWANCE_UNKNOWN_MS 3000u /* at first; it doubles whenever it proves too short */
+#define ALLOWANCE_MAX_MS 15000u
 #define ALLOWANCES_MAX 4096
 #define REAR_TURN 4        /* one in this many starts of a line is from its rear */
 #define ABANDONED_MS 10000 /* without a visitor, after there has been one */
@@ -39,6 +40,7 @@ struct places {
 struct line {
     char *name;
     unsigned starts, turns;
+    uint32_t guess_ms;       /* the allowance of its next start, until one has succeeded */
     GSequence *front, *rear; /* struct entry */
     struct places places;
     GList link; /* in queue->lines, while a start waits */
@@ -57,11 +59,13 @@ struct entry {
     /* Once it is admitted. */
     GList link; /* in queue->admitted */
     bool holds_place;
-    bool is_slow;    /* it has taken QUICK_MS */
-    bool is_delayed; /* at the last review */
+    bool is_slow;      /* it has taken QUICK_MS */
+    bool is_delayed;   /* at the last review */
+    uint32_t guess_ms; /* its line's, when it was admitted */
     uint64_t admitted_ms, examined_ms;
     uint64_t active_ms, counted_ms; /* how long it has not been resting, and up to when */
     uint64_t excused_ms;            /* the part of `active_ms` that the reviews have dealt with */
+    uint64_t own_ms;                /* the part of that which it has not lost to other starts */
 };
 
 struct start_queue {
@@ -94,11 +98,30 @@ static bool has_room(const struct places *places, uint32_t share)
     return places->held < share + places->extra * CORE;
 }
 
-static uint64_t allowance_ms(const struct start_queue *queue, const struct line *line)
+/* How long the work of one core takes on a node that has less. */
+static uint64_t stretch_ms(const struct start_queue *queue, uint64_t work_ms)
 {
-    uint64_t known_ms = GPOINTER_TO_SIZE(g_hash_table_lookup(queue->allowances, line->name));
-    if (known_ms != 0) return known_ms;
-    return (uint64_t)ALLOWANCE_UNKNOWN_MS * CORE / MIN(queue->capacity, CORE);
+    return work_ms * CORE / MIN(queue->capacity, CORE);
+}
+
+/* Returns 0 if no start of the line has succeeded. */
+static uint64_t learned_ms(const struct start_queue *queue, const struct line *line)
+{
+    return GPOINTER_TO_SIZE(g_hash_table_lookup(queue->allowances, line->name));
+}
+
+static uint64_t allowance_ms(const struct start_queue *queue, const struct entry *entry)
+{
+    return MIN(learned_ms(queue, entry->line) ?: stretch_ms(queue, entry->guess_ms),
+               stretch_ms(queue, ALLOWANCE_MAX_MS));
+}
+
+/* Whether it has had far more processor time than a start of its line needs. The lower bound is for
+ * a quick program that has become somewhat slower. */
+static bool seems_to_spin(const struct start_queue *queue, const struct entry *entry)
+{
+    uint64_t known_ms = learned_ms(queue, entry->line);
+    return known_ms != 0 && entry->own_ms >= MAX(known_ms, stretch_ms(queue, ALLOWANCE_UNKNOWN_MS));
 }
 
 /* It at most doubles, so that one unusual key cannot let others keep their places for long. */
@@ -107,7 +130,7 @@ static void learn_allowance(struct start_queue *queue, const struct entry *entry
     const char *line = entry->line->name;
     uint64_t next_ms = MAX(ALLOWANCE_FACTOR * entry->active_ms, ALLOWANCE_MIN_MS);
     if (g_hash_table_contains(queue->allowances, line))
-        next_ms = MIN(next_ms, 2 * allowance_ms(queue, entry->line));
+        next_ms = MIN(next_ms, 2 * learned_ms(queue, entry->line));
     else if (g_hash_table_size(queue->allowances) >= ALLOWANCES_MAX)
         g_hash_table_remove_all(queue->allowances);
     g_hash_table_insert(queue->allowances, g_strdup(line), GSIZE_TO_POINTER(next_ms));
@@ -142,8 +165,10 @@ static void update(struct start_queue *queue, struct entry *entry, uint64_t now_
 {
     if (is_active(entry)) entry->active_ms += now_ms - entry->counted_ms;
     entry->counted_ms = now_ms;
-    set_holding(queue, entry,
-                is_active(entry) && entry->active_ms < allowance_ms(queue, entry->line));
+    bool is_overdue = entry->active_ms >= allowance_ms(queue, entry);
+    set_holding(queue, entry, is_active(entry) && !is_overdue);
+    if (is_overdue)
+        entry->line->guess_ms = CLAMP(2 * entry->guess_ms, entry->line->guess_ms, ALLOWANCE_MAX_MS);
     if (entry->is_slow || now_ms < entry->admitted_ms + QUICK_MS) return;
     entry->is_slow = true;
     forfeit_place(&entry->line->places);
@@ -232,6 +257,7 @@ static struct line *find_or_add_line(struct start_queue *queue, const char *name
     if (line != NULL) return line;
     line = g_new(struct line, 1);
     *line = (struct line){.name = g_strdup(name),
+                          .guess_ms = ALLOWANCE_UNKNOWN_MS,
                           .front = g_sequence_new(NULL),
                           .rear = g_sequence_new(NULL),
                           .link.data = line};
@@ -272,6 +298,7 @@ static void begin(struct start_queue *queue, struct entry *entry, uint64_t now_m
     if (g_queue_is_empty(&queue->admitted)) queue->reviewed_ms = now_ms;
     g_queue_push_tail_link(&queue->admitted, &entry->link);
     entry->stage = STAGE_COMPUTING;
+    entry->guess_ms = entry->line->guess_ms;
     entry->admitted_ms = entry->examined_ms = entry->counted_ms = now_ms;
     set_holding(queue, entry, true);
 }
@@ -387,9 +414,10 @@ void start_queue_review(struct start_queue *queue, uint64_t now_ms,
     EACH_LINKED (struct entry, entry, queue->admitted.head) {
         uint64_t elapsed_ms = entry->active_ms - entry->excused_ms;
         entry->excused_ms = entry->active_ms;
-        entry->is_delayed = excess > 0 && is_active(entry);
-        if (entry->is_delayed)
-            review->delayed(entry->name, elapsed_ms * excess / demand, review->data);
+        entry->is_delayed = excess > 0 && is_active(entry) && !seems_to_spin(queue, entry);
+        uint64_t lost_ms = entry->is_delayed ? elapsed_ms * excess / demand : 0;
+        entry->own_ms += elapsed_ms - lost_ms;
+        if (entry->is_delayed) review->delayed(entry->name, lost_ms, review->data);
         if (review->examine == NULL || !needs_examination(queue, entry, now_ms)) continue;
         entry->examined_ms = now_ms;
         review->examine(entry->name, review->data);

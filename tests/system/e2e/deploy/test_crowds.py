@@ -30,7 +30,7 @@ def count_processes(cluster, service):
 
 @pytest.mark.timeout(120)
 def test_a_crowd_waits_in_order_and_no_timeout_counts_the_wait(cluster):
-    """Two starts are admitted every three seconds, because they spin until the test ends that."""
+    """Two starts are admitted at a time, and spin until the test ends that."""
     limit_to_one_core(cluster)
     gate = cluster.public_directory() / "gate"
     spin = f"import os\nwhile not os.path.exists('{gate}'): pass"

@@ -156,6 +156,45 @@ START_TEST(one_slow_key_does_not_let_others_spin_for_long)
 }
 END_TEST
 
+START_TEST(a_slow_first_key_does_not_let_others_spin_for_long)
+{
+    add('a', 0);
+    wait_ms(29000);
+    finish("a0");
+    add_crowd('a');
+    wait_ms(15000);
+    ck_assert_str_eq(admit(), "a4 a5 a6 ");
+}
+END_TEST
+
+START_TEST(until_a_start_succeeds_each_group_gets_twice_as_long_as_the_last)
+{
+    static const uint64_t allowances_ms[] = {3000, 6000, 12000, 15000, 15000};
+    add_crowd('a');
+    for (unsigned i = 0; i < G_N_ELEMENTS(allowances_ms); i++) {
+        wait_ms(allowances_ms[i] - 1);
+        ck_assert_str_eq(admit(), "");
+        wait_ms(1);
+        ck_assert_str_ne(admit(), "");
+        ck_assert_uint_eq(await("a60"), 54 - 3 * i);
+    }
+}
+END_TEST
+
+START_TEST(starts_that_spin_do_not_excuse_each_other_for_ever)
+{
+    add('a', 0);
+    wait_ms(2000);
+    finish("a0");
+    for (unsigned i = 1; i <= 3; i++)
+        add('a', i);
+    for (unsigned i = 0; i < 20; i++)
+        wait_ms(900);
+    ck_assert_uint_eq(lost_ms, 3000); /* while it had its own 6000 */
+    ck_assert(!start_queue_await(queue, "a1", now_ms, &(uint32_t){0}));
+}
+END_TEST
+
 START_TEST(services_take_turns_and_one_cannot_fill_the_node)
 {
     add_crowd('a');
@@ -237,6 +276,9 @@ Suite *suite_start_queue(void)
     tcase_add_test(tests, a_start_that_rests_gives_up_its_place_until_it_computes_again);
     tcase_add_test(tests, a_start_that_spins_loses_its_place_after_three_times_the_usual_time);
     tcase_add_test(tests, one_slow_key_does_not_let_others_spin_for_long);
+    tcase_add_test(tests, a_slow_first_key_does_not_let_others_spin_for_long);
+    tcase_add_test(tests, until_a_start_succeeds_each_group_gets_twice_as_long_as_the_last);
+    tcase_add_test(tests, starts_that_spin_do_not_excuse_each_other_for_ever);
     tcase_add_test(tests, services_take_turns_and_one_cannot_fill_the_node);
     tcase_add_test(tests, quick_starts_earn_places_and_slow_ones_forfeit_them);
     tcase_add_test(tests, a_restart_goes_behind_first_starts_but_is_not_starved);
