@@ -3,7 +3,7 @@
  *
  * Use is too frequent for events. A worker's deadline is therefore the earliest time at which it
  * can have been idle for long enough, and the shell is asked about its use only then. CPU time is
- * only a total, so it is also read a few times while an unused worker waits for that deadline. */
+ * only a total, so it is also read at intervals while a worker is unused. */
 #include "agent/life/decide/manager_internal.h"
 #include "lib/model/spec/parameters.h"
 
@@ -40,28 +40,36 @@ static bool query_cpu_time(const struct manager *manager, const struct child *ch
     return queries->cpu_time(child->assignment->spec, child->status, time, queries->data);
 }
 
-/* After a failure, an unused worker stays awake until a later reading succeeds. */
-static void read_cpu_time(const struct manager *manager, struct child *child, bool is_judged)
+/* After a failure, an unused worker stays awake until a later reading succeeds. One that has never
+ * been read does not, because its node may be unable to. */
+static bool read_cpu_time(const struct manager *manager, struct child *child, bool is_judged)
 {
+    struct computing *computing = &child->sleep.computing;
     struct cpu_time time;
-    if (query_cpu_time(manager, child, &time))
-        computing_record(&child->sleep.computing, &time, is_judged, manager->now_ms);
+    if (query_cpu_time(manager, child, &time)) {
+        computing_record(computing, &time, is_judged, manager->now_ms);
+        return true;
+    }
+    computing->verdict = CPU_UNKNOWN;
+    computing->read_ms = manager->now_ms;
+    return false;
 }
 
 uint64_t manager_begin_watch(const struct manager *manager, struct child *child)
 {
+    struct computing *computing = &child->sleep.computing;
+    bool had_reading = computing->has_reading, was_computing = computing->verdict == CPU_COMPUTES;
+    bool is_read = read_cpu_time(manager, child, false);
     if (!may_compute(child, manager->now_ms)) return 0;
-    bool was_computing = child->sleep.computing.verdict == CPU_COMPUTES;
-    read_cpu_time(manager, child, false);
-    if (was_computing) child->sleep.computing.verdict = CPU_COMPUTES;
-    return computing_watch_ms(&child->sleep.computing);
+    if (was_computing) computing->verdict = CPU_COMPUTES;
+    return had_reading && is_read ? computing_watch_ms(computing) : COMPUTING_WATCH_MS;
 }
 
 enum cpu_verdict manager_end_watch(const struct manager *manager, struct child *child)
 {
     struct computing *computing = &child->sleep.computing;
     struct cpu_time time;
-    if (!query_cpu_time(manager, child, &time)) return CPU_RESTS;
+    if (!query_cpu_time(manager, child, &time)) return CPU_COMPUTES; /* for all that is known */
     bool is_early = manager->now_ms < computing->read_ms + COMPUTING_WATCH_MS;
     if (is_early && computing_is_shown(&computing->reading, &time)) return CPU_UNKNOWN;
     computing_record(computing, &time, true, manager->now_ms);
@@ -99,8 +107,8 @@ uint64_t manager_sleep_due_ms(const struct child *child)
     if (!manager_permits_sleep(child) || idle_ms(child) == 0) return NO_DEADLINE;
     const struct sleep_plan *sleep = &child->sleep;
     uint64_t due_ms = idle_end_ms(child, sleep->used_ms, sleep->connected_ms);
-    uint64_t reading_ms = MAX(MAX(sleep->used_ms, sleep->connected_ms), sleep->computing.read_ms) +
-                          computing_period_ms(idle_ms(child));
+    uint64_t reading_ms =
+        MAX(sleep->used_ms, sleep->computing.read_ms) + computing_period_ms(idle_ms(child));
     if (may_compute(child, reading_ms)) due_ms = MIN(due_ms, reading_ms);
     return MAX(due_ms, MAX(sleep->review_ms, sleep->paused_until_ms));
 }
@@ -163,12 +171,12 @@ static bool review_computing(const struct manager *manager, struct child *child)
     const struct sleep_plan *sleep = &child->sleep;
     const struct computing *computing = &sleep->computing;
     uint64_t now_ms = manager->now_ms, period_ms = computing_period_ms(idle_ms(child));
-    uint64_t since_ms = MAX(sleep->used_ms, sleep->connected_ms);
+    if (!computing->has_reading) read_cpu_time(manager, child, false);
     if (!may_compute(child, now_ms)) return true;
     /* A much shorter period would be decided by a single timer of the program. */
-    if (now_ms >= MAX(since_ms, computing->read_ms) + period_ms / 2)
+    if (now_ms >= MAX(sleep->used_ms, computing->read_ms) + period_ms / 2)
         read_cpu_time(manager, child, computing->read_ms > sleep->used_ms);
-    return computing->read_ms > since_ms && computing->verdict != CPU_UNKNOWN;
+    return computing->read_ms > sleep->used_ms && computing->verdict != CPU_UNKNOWN;
 }
 
 void manager_review_sleep(struct manager *manager, struct child *child)

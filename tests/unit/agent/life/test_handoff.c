@@ -266,13 +266,14 @@ START_TEST(a_request_at_the_closed_gate_cancels_sleep_without_a_report)
 END_TEST
 
 static struct cpu_time cpu;
+static uint64_t unreadable_from_ms, unreadable_until_ms;
 
 static bool query_cpu_time(const Brood__ChildSpec *spec, const Brood__ChildStatus *status,
                            struct cpu_time *time, void *data)
 {
     (void)spec, (void)status, (void)data;
     *time = cpu;
-    return true;
+    return cpu.at_us < unreadable_from_ms * 1000 || cpu.at_us >= unreadable_until_ms * 1000;
 }
 
 static void running_with_cpu_time(void)
@@ -333,9 +334,50 @@ START_TEST(a_worker_that_has_worked_gives_way_only_if_it_is_seen_to_rest)
     ck_assert(evicted() && admits());
     ck_assert_uint_eq(spend(200 + COMPUTING_WATCH_MS, 100, 0), 0);
     ck_assert(!manager_falls_asleep(s->manager, "web") && !evicted());
-    ck_assert_uint_eq(spend(1700, 100, 0), 0);
+    ck_assert_uint_eq(spend(1700, 0, 0), 0);
     ck_assert(evicted());
-    ck_assert_uint_eq(spend(9000, 0, 0), 1700 + COMPUTING_WATCH_MS);
+    expect(s, SIGNALLED);
+}
+END_TEST
+
+START_TEST(a_worker_that_stops_computing_gives_way_after_the_watch)
+{
+    running_with_cpu_time();
+    spend(200, 100, 0);
+    ck_assert(evicted());
+    ck_assert_uint_eq(spend(9000, 0, 0), 200 + 100);
+}
+END_TEST
+
+START_TEST(computing_beside_a_silent_connection_is_the_last_use)
+{
+    use.is_connected = true;
+    running_with_cpu_time();
+    spend(5000, 100, 0);
+    ck_assert_int_eq(manager_sleep_outlook(s->manager, "web", false, 5000).reason, AWAKE_COMPUTING);
+    spend(9000, 0, 0);
+    ck_assert_uint_eq(manager_unused_since_ms(s->manager, "web", 9000), 5000);
+}
+END_TEST
+
+START_TEST(a_failed_first_reading_is_repeated)
+{
+    unreadable_until_ms = 1;
+    running_with_cpu_time();
+    ck_assert_uint_eq(spend(5000, 100, 0), 0);
+    unreadable_until_ms = 0;
+}
+END_TEST
+
+START_TEST(a_failed_reading_is_not_rest)
+{
+    unreadable_from_ms = 900, unreadable_until_ms = 5000;
+    running_with_cpu_time();
+    ck_assert_uint_eq(spend(2000, 0, 0), 0);
+    ck_assert(evicted());
+    ck_assert_uint_eq(spend(4900, 0, 0), 0);
+    ck_assert_uint_ne(spend(9000, 0, 0), 0);
+    unreadable_from_ms = unreadable_until_ms = 0;
 }
 END_TEST
 
@@ -572,6 +614,10 @@ Suite *suite_handoff(void)
                    timers_that_wait_for_a_processor_and_the_work_of_a_start_are_not_computing);
     tcase_add_test(tests, computing_counts_only_until_max_background_has_passed);
     tcase_add_test(tests, a_worker_that_has_worked_gives_way_only_if_it_is_seen_to_rest);
+    tcase_add_test(tests, a_worker_that_stops_computing_gives_way_after_the_watch);
+    tcase_add_test(tests, computing_beside_a_silent_connection_is_the_last_use);
+    tcase_add_test(tests, a_failed_first_reading_is_repeated);
+    tcase_add_test(tests, a_failed_reading_is_not_rest);
     tcase_add_test(tests, a_silent_connection_keeps_a_worker_awake_but_is_not_its_last_use);
     tcase_add_test(tests, a_worker_does_not_sleep_in_an_outage_or_while_it_is_watched);
     tcase_add_test(tests, a_worker_that_refuses_to_sleep_is_asked_again_later);
