@@ -379,7 +379,13 @@ static void open_launch(struct agent *agent)
 static void record_exceeded_limit(const char *name, const char *text, void *data)
 {
     const struct agent *agent = data;
-    exceeded_limits_record(agent->exceeded_limits, name, text);
+    exceeded_limits_record(agent->exceeded_limits, name, EXCESS_LIMIT, text);
+}
+
+static void record_large_share(const char *name, const char *text, void *data)
+{
+    const struct agent *agent = data;
+    exceeded_limits_record(agent->exceeded_limits, name, EXCESS_SHARE, text);
 }
 
 static bool open_messages(struct agent *agent, GError **error)
@@ -388,7 +394,7 @@ static bool open_messages(struct agent *agent, GError **error)
     struct states_hooks hooks = {.data = agent,
                                  .feed = agent_feed,
                                  .report_child = report_again,
-                                 .exceeded_limit = record_exceeded_limit};
+                                 .exceeded_limit = record_large_share};
     agent->channels = channels_open(loop);
     agent->states =
         states_open(loop, agent->channels, agent->manager, agent->session, agent->saves, &hooks);
@@ -560,7 +566,7 @@ static bool open_files(struct agent *agent, GError **error)
                                   .tls = options->tls,
                                   .data = agent,
                                   .changed = agent_report,
-                                  .exceeded = record_exceeded_limit,
+                                  .exceeded = record_large_share,
                                   .progressed = review_leave};
     agent->saves = saves_open(saves, error);
     return agent->saves != NULL;
@@ -665,7 +671,7 @@ bool agent_open(struct agent *agent, const struct agent_options *options, GError
     open_checks(agent);
     agent->eviction = eviction_open(loop, agent->manager,
                                     &(struct eviction_hooks){agent, alarm_progress, begin_sleep,
-                                                             hurry_proxies, record_exceeded_limit});
+                                                             hurry_proxies, record_large_share});
     agent->idle = idle_new(agent->manager, agent->eviction, agent->checks);
     if (!agent_recall(agent, error)) return false;
     if (!open_files(agent, error)) return false;

@@ -22,15 +22,17 @@ static bool may_report(struct agent *agent, const Brood__ChildStatus *status)
     return !status->ended || child_records_flush(agent->records, status->name);
 }
 
-/* The limit is also the likely cause of a crash. New strings are added to `texts`. */
+/* A limit is also the likely cause of a crash. New strings are added to `texts`. */
 static void add_exceeded_limit(const struct agent *agent, Brood__ChildStatus *report,
                                GPtrArray *texts)
 {
-    report->exceeded_limit = (char *)exceeded_limits_find(agent->exceeded_limits, report->name);
-    if (report->exceeded_limit == NULL || report->reason == NULL ||
+    const struct exceeded_limits *limits = agent->exceeded_limits;
+    report->exceeded_limit = (char *)exceeded_limits_find(limits, report->name, EXCESS_SHARE);
+    const char *cause = exceeded_limits_find(limits, report->name, EXCESS_LIMIT);
+    if (cause == NULL || report->reason == NULL ||
         report->failure != BROOD__CHILD_STATUS__FAILURE__CRASH)
         return;
-    report->reason = g_strdup_printf("%s; it has %s", report->reason, report->exceeded_limit);
+    report->reason = g_strdup_printf("%s; it has %s", report->reason, cause);
     g_ptr_array_add(texts, report->reason);
 }
 

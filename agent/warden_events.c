@@ -254,7 +254,7 @@ static void record_memory_limit(struct agent *agent, const struct warden_exited 
         return;
     g_autofree char *text =
         exit_reason_of_memory_limit(assignment->spec, (enum warden_oom)message->oom);
-    exceeded_limits_record(agent->exceeded_limits, message->identity.name, text);
+    exceeded_limits_record(agent->exceeded_limits, message->identity.name, EXCESS_LIMIT, text);
 }
 
 static void on_exited(const struct warden_exited *message, void *data)

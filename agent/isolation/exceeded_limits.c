@@ -16,6 +16,7 @@ struct exceeded_limits {
 
 struct entry {
     uint64_t until_ms;
+    enum excess excess;
     bool is_new;
     char text[];
 };
@@ -40,12 +41,15 @@ static void review(void *data)
         limits->changed(child, limits->data);
 }
 
-void exceeded_limits_record(struct exceeded_limits *limits, const char *name, const char *text)
+void exceeded_limits_record(struct exceeded_limits *limits, const char *name, enum excess excess,
+                            const char *text)
 {
     struct entry *entry = g_hash_table_lookup(limits->children, name);
+    if (entry != NULL && entry->excess > excess) return;
     if (g_hash_table_size(limits->children) == 0) deadline_set(&limits->review, 0);
     if (entry == NULL || strcmp(entry->text, text) != 0) {
         entry = g_malloc(sizeof *entry + strlen(text) + 1);
+        entry->excess = excess;
         entry->is_new = true;
         strcpy(entry->text, text);
         g_hash_table_insert(limits->children, g_strdup(name), entry);
@@ -53,10 +57,11 @@ void exceeded_limits_record(struct exceeded_limits *limits, const char *name, co
     entry->until_ms = clock_boot_ms() + SHOWN_MS;
 }
 
-const char *exceeded_limits_find(const struct exceeded_limits *limits, const char *name)
+const char *exceeded_limits_find(const struct exceeded_limits *limits, const char *name,
+                                 enum excess least)
 {
     const struct entry *entry = g_hash_table_lookup(limits->children, name);
-    return entry != NULL ? entry->text : NULL;
+    return entry != NULL && entry->excess >= least ? entry->text : NULL;
 }
 
 void exceeded_limits_forget(struct exceeded_limits *limits, const char *name)

@@ -34,11 +34,12 @@ static unsigned count_ports(const struct node_flows *node)
     return node->first_port != 0 ? node->last_port - node->first_port + 1u : 0;
 }
 
-/* A quarter of the table is left to the node, and to the connections that come in. */
+/* A quarter of the table is left to the node, and to the connections that come in. Those may also
+ * be what fills it, and refusing a small holder would free nothing. */
 static bool has_room_in_table(const struct flow_share *share)
 {
     const struct node_flows *node = &share->node;
-    if (node->tracked_max == 0) return true;
+    if (node->tracked_max == 0 || !flow_share_is_large(share)) return true;
     return threshold_allows(MIN(held_flows(share), node->tracked), node->tracked,
                             node->tracked_max - node->tracked_max / 4);
 }

@@ -6,6 +6,7 @@
 #include "agent/isolation/decide/outbound_rules.h"
 #include "agent/isolation/decide/packets.h"
 #include "agent/isolation/decide/resolv_conf.h"
+#include "agent/isolation/exceeded_limits.h"
 #include "agent/logs/decide/output_meter.h"
 #include "lib/base/address.h"
 #include "lib/model/limits.h"
@@ -390,6 +391,33 @@ START_TEST(on_an_old_kernel_a_child_gets_flows_for_half_of_the_ports)
 }
 END_TEST
 
+START_TEST(a_table_that_visitors_have_filled_refuses_only_large_holders)
+{
+    struct flow_share share = share_of_1000_ports();
+    share.node.tracked_max = 4000;
+    share.node.tracked = 3900;
+    for (unsigned i = 0; i < 40; i++)
+        ck_assert_int_eq(flow_share_admit_connection(&share), i < 32);
+}
+END_TEST
+
+START_TEST(a_share_of_a_pool_neither_hides_a_limit_nor_explains_a_crash)
+{
+    uv_loop_t loop;
+    uv_loop_init(&loop);
+    struct exceeded_limits *limits = exceeded_limits_open(&loop, NULL, NULL);
+    exceeded_limits_record(limits, "a", EXCESS_SHARE, "places");
+    ck_assert_str_eq(exceeded_limits_find(limits, "a", EXCESS_SHARE), "places");
+    ck_assert_ptr_null(exceeded_limits_find(limits, "a", EXCESS_LIMIT));
+    exceeded_limits_record(limits, "a", EXCESS_LIMIT, "memory");
+    exceeded_limits_record(limits, "a", EXCESS_SHARE, "places");
+    ck_assert_str_eq(exceeded_limits_find(limits, "a", EXCESS_SHARE), "memory");
+    exceeded_limits_close(limits);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    ck_assert_int_eq(uv_loop_close(&loop), 0);
+}
+END_TEST
+
 START_TEST(datagrams_from_one_socket_cannot_fill_the_connection_tracking_table)
 {
     struct flow_share share = share_of_1000_ports(), other = share_of_1000_ports();
@@ -433,6 +461,8 @@ Suite *suite_isolation(void)
     tcase_add_test(tests, a_disk_is_nearly_full_when_it_lacks_space_or_inodes);
     tcase_add_test(tests, a_child_with_more_flows_may_use_fewer_ports_until_those_are_old);
     tcase_add_test(tests, on_an_old_kernel_a_child_gets_flows_for_half_of_the_ports);
+    tcase_add_test(tests, a_table_that_visitors_have_filled_refuses_only_large_holders);
+    tcase_add_test(tests, a_share_of_a_pool_neither_hides_a_limit_nor_explains_a_crash);
     tcase_add_test(tests, datagrams_from_one_socket_cannot_fill_the_connection_tracking_table);
     suite_add_tcase(suite, tests);
     return suite;
