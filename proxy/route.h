@@ -46,6 +46,8 @@ struct route_request {
     /* Set by the owner while, in addition, it has been sent on an old connection. It gets
      * ROUTE_TRY_AGAIN if the node turns out to be unreachable. */
     bool has_old_connection;
+    /* Read by the owner: it is a request in progress, and not a stream that may end at any time. */
+    bool awaits_answer;
 
     /* Private. */
     GQueue *queue; /* in which it waits, or NULL */
@@ -53,7 +55,6 @@ struct route_request {
     enum route_outcome outcome;
     uint64_t acquired_ms;
     enum route_use { USE_REQUEST, USE_EVENTS, USE_STREAM } kind;
-    bool awaits_answer; /* it counts as a request in its process's activity */
 };
 
 /* Does nothing unless it is waiting. */

@@ -566,8 +566,8 @@ static void step_connecting(struct visitor *visitor)
     }
 }
 
-/* A stream gets its proper end, so that the client sees no error. A held piece must not be
- * revealed, and what follows it would make no sense. */
+/* A stream gets its proper end, so that the client sees no error, but an answer must not look
+ * complete. A held piece must not be revealed, and what follows it would make no sense. */
 static void give_way(struct visitor *visitor)
 {
     struct exchange *exchange = &visitor->exchange;
@@ -575,7 +575,7 @@ static void give_way(struct visitor *visitor)
     bool holds_piece = hold != NULL && (hold->collected->len > 0 || response_hold_is_saving(hold));
     if (visitor->phase < PHASE_RELAYING) {
         enter(visitor, PHASE_ROUTING);
-    } else if (!exchange->is_stream || holds_piece || visitor->phase == PHASE_SAVING) {
+    } else if (visitor->routing.awaits_answer || holds_piece || visitor->phase == PHASE_SAVING) {
         fail(visitor, CAUSE_GAVE_WAY);
     } else {
         stream_content_close(&exchange->received, visitor->client->output);
