@@ -143,11 +143,12 @@ static void record_use(const char *name, void *data)
     if (exposure_holds_request(agent->exposure, name)) agent_report(name, agent);
 }
 
-static void record_visit(const char *name, uint64_t unused_ms, void *data)
+static void record_visit(const char *name, uint64_t unused_ms, bool is_unattended, void *data)
 {
     struct agent *agent = data;
     idle_record_visit(agent->idle, name, unused_ms);
-    eviction_record_request(agent->eviction, name);
+    if (is_unattended) eviction_record_comeback(agent->eviction, name);
+    else eviction_record_request(agent->eviction, name);
     if (exposure_holds_request(agent->exposure, name)) agent_report(name, agent);
 }
 

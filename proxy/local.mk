@@ -9,6 +9,7 @@ proxy_libproxy_a_SOURCES = \
 	proxy/decide/shutdown_plan.c proxy/decide/shutdown_plan.h \
 	proxy/decide/traffic.c proxy/decide/traffic.h \
 	proxy/decide/activity.c proxy/decide/activity.h \
+	proxy/decide/comebacks.c proxy/decide/comebacks.h \
 	proxy/decide/stream_content.c proxy/decide/stream_content.h \
 	proxy/decide/tunnel_frame.c proxy/decide/tunnel_frame.h \
 	proxy/connector.c proxy/connector.h \

@@ -146,6 +146,7 @@ static void send_use(struct process *process)
     if (process->reported != REPORTED_BUSY)
         MESSAGE_SET(&message, number, now_ms_of(process) - process->reported_ms);
     else if (process->linger_ms > 0) MESSAGE_SET(&message, lingers, true);
+    if (process->route.is_unattended) MESSAGE_SET(&message, gives_way, true);
     if (process->link->state == LINK_OPEN) route_message_send(process->link->link, &message);
 }
 
@@ -609,7 +610,7 @@ static void take_offer(struct node_link *link, const Brood__RouteMessage *offer)
     process->route.is_withdrawn = false;
     if (offer->awaits_commits) process->route.is_durable = true;
     send_withdrawn(process);
-    process->gives_way = false;
+    process->gives_way = process->route.has_lost_streams = false;
     report_use(process, present_use(process));
     resume_saves(process);
     take_stop(process, offer->stopping);
@@ -622,6 +623,9 @@ static void give_way(struct process *process)
     report_use(process, present_use(process));
     if (process->reported != REPORTED_SILENT) return;
     process->gives_way = true;
+    process->route.has_lost_streams = process->streams.length > 0;
+    EACH_LINKED (const struct route_request, request, process->requests.head)
+        if (!request->awaits_answer) process->route.has_lost_streams = true;
     EACH_LINKED (struct route_request, request, process->requests.head)
         finish(process, request, ROUTE_GIVE_WAY, CAUSE_GAVE_WAY);
     EACH_LINKED (struct route_request, request, process->streams.head)

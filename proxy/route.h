@@ -11,9 +11,11 @@
 /* It stays valid while it is used or not withdrawn. */
 struct route {
     char name[LIMIT_CHILD_NAME_SIZE + 1]; /* of the child */
-    bool is_withdrawn; /* it gets no further requests, so its connections must not be kept */
-    bool is_stopping;  /* it should get requests only if no other process can take them */
-    bool is_durable;   /* its responses need route_await_save */
+    bool is_withdrawn;     /* it gets no further requests, so its connections must not be kept */
+    bool is_stopping;      /* it should get requests only if no other process can take them */
+    bool is_durable;       /* its responses need route_await_save */
+    bool has_lost_streams; /* its withdrawal has closed some, because it gives way */
+    bool is_unattended;    /* set by the table of routes, for the agent; see comebacks.h */
     struct upstream_pool pool;
 };
 

@@ -30,6 +30,7 @@ struct routes {
     struct node_links links;
     struct server_view *view;
     bool is_loaded;
+    struct comebacks *comebacks;
     GHashTable *destinations; /* name → struct destination */
     GHashTable *services;     /* set of those that have no key */
     GHashTable *traffic;      /* a workload's name → Brood__RouteTraffic, until it is reported */
@@ -456,6 +457,7 @@ static void on_offered(struct route *route, const char *name, void *data)
     struct routes *routes = data;
     struct destination *destination = g_hash_table_lookup(routes->destinations, name);
     g_ptr_array_add(destination->offered, route);
+    route->is_unattended = comebacks_has(routes->comebacks, name);
     finish_waits(destination, CAUSE_NONE);
 }
 
@@ -464,6 +466,7 @@ static void on_withdrawn(struct route *route, const char *name, void *data)
     struct routes *routes = data;
     struct destination *destination = g_hash_table_lookup(routes->destinations, name);
     g_ptr_array_remove_fast(destination->offered, route);
+    if (route->has_lost_streams) comebacks_add(routes->comebacks, name, clock_boot_ms());
     retry_later(destination);
 }
 
@@ -536,14 +539,32 @@ bool routes_acquire(struct routes *routes, const struct target *target,
     return route != NULL;
 }
 
-void routes_await(struct routes *routes, const struct target *target, struct route_request *request)
+void routes_record_attention(struct routes *routes, const struct target *target,
+                             struct route *route)
 {
+    if (route != NULL && !route->is_unattended) return;
+    comebacks_remove(routes->comebacks, target->name);
+    if (route != NULL) route->is_unattended = false;
+}
+
+void routes_await(struct routes *routes, const struct target *target, enum initiator initiator,
+                  struct route_request *request)
+{
+    uint64_t wait_ms =
+        comebacks_wait_ms(routes->comebacks, target->name, initiator, clock_boot_ms());
+    /* Held requests could take all of a browser's connections, and so block its user. */
+    if (wait_ms > COMEBACK_PAUSE_MIN_MS) {
+        request->cause = CAUSE_LIMIT_REACHED;
+        finish_wait(request, ROUTE_FAILED, routes);
+        return;
+    }
     struct destination *destination = find_or_add(routes, target->name);
     route_enqueue_wait(request, &destination->waits);
     if (destination->waits.length > 1) return;
     if (!expects_return(destination)) begin_wake(&destination->wake);
     else if (destination->wake.failure != CAUSE_NONE)
         finish_waits(destination, destination->wake.failure);
+    destination->wake.next_ms += wait_ms;
     advance(destination);
 }
 
@@ -679,6 +700,7 @@ struct routes *routes_open(const struct routes_options *options)
                                         .finish = finish_wait,
                                         .needs_servers = on_servers_needed};
     routes->destinations = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, destination_free);
+    routes->comebacks = comebacks_new();
     routes->services = g_hash_table_new(NULL, NULL);
     routes->traffic = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, message_free);
     client_keep_connections(options->client, WAKES_MAX + 1);
@@ -699,6 +721,7 @@ void routes_close(struct routes *routes)
     server_view_close(routes->view);
     g_hash_table_unref(routes->destinations);
     g_hash_table_unref(routes->services);
+    comebacks_free(routes->comebacks);
     g_hash_table_unref(routes->traffic);
     HANDLES_CLOSE(g_free, routes, &routes->idle);
 }

@@ -10,6 +10,7 @@
 #include "lib/base/address.h"
 #include "lib/client/client.h"
 #include "lib/client/endpoints.h"
+#include "proxy/decide/comebacks.h"
 #include "proxy/route.h"
 
 /* All of it is borrowed until routes_close. */
@@ -53,9 +54,12 @@ void routes_await_list(struct routes *routes, struct route_request *request);
  * there is none now. */
 bool routes_acquire(struct routes *routes, const struct target *target,
                     struct route_request *request);
-/* After that: waits for a route, and wakes the worker. Ends with ROUTE_TRY_AGAIN or ROUTE_FAILED.
- */
-void routes_await(struct routes *routes, const struct target *target,
+/* Somebody has sent a request or data to the target. `route` may be NULL. */
+void routes_record_attention(struct routes *routes, const struct target *target,
+                             struct route *route);
+/* If routes_acquire has failed: waits for a route, and wakes the worker. Ends with ROUTE_TRY_AGAIN
+ * or ROUTE_FAILED. */
+void routes_await(struct routes *routes, const struct target *target, enum initiator initiator,
                   struct route_request *request);
 /* Why a request has not reached its target yet. */
 enum cause routes_explain_delay(struct routes *routes, const struct target *target);

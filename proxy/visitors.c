@@ -529,13 +529,18 @@ static void step_routing(struct visitor *visitor)
         fail(visitor, CAUSE_TOO_MANY_CONNECTIONS);
         return;
     }
-    if (cause == CAUSE_NONE && routes_acquire(routes, &exchange->target, &visitor->routing)) {
+    enum initiator initiator = forwarding_guess_initiator(&visitor->request);
+    bool has_route =
+        cause == CAUSE_NONE && routes_acquire(routes, &exchange->target, &visitor->routing);
+    if (initiator == INITIATOR_PERSON)
+        routes_record_attention(routes, &exchange->target, visitor->routing.route);
+    if (has_route) {
         obtain_upstream(visitor);
         return;
     }
     if (exchange->target.is_stopped) cause = CAUSE_STOPPED;
     if (cause == CAUSE_NONE) {
-        routes_await(routes, &exchange->target, &visitor->routing);
+        routes_await(routes, &exchange->target, initiator, &visitor->routing);
     } else if (!routes_must_ask(routes, cause, exchange->has_asked_servers)) {
         fail(visitor, cause);
         return;
@@ -661,8 +666,10 @@ static void record_data(struct visitor *visitor, const struct tcp_socket *from)
     struct exchange *exchange = &visitor->exchange;
     struct stream_content *content =
         from == visitor->client ? &exchange->sent : &exchange->received;
-    route_record_data(&visitor->routing,
-                      stream_content_scan(content, from->input->str, from->input->len));
+    size_t size = stream_content_scan(content, from->input->str, from->input->len);
+    if (size > 0 && from == visitor->client)
+        routes_record_attention(visitor->all->routes, &exchange->target, visitor->routing.route);
+    route_record_data(&visitor->routing, size);
 }
 
 static size_t relay_body(struct http_reader *reader, bool as_chunks, struct tcp_socket *from,

@@ -398,7 +398,7 @@ static void update_watch(struct proxy_link *link, const Brood__RouteMessage *mes
         else watch->use = message->kind == ROUTE_MESSAGE(BUSY) ? WATCH_BUSY : WATCH_SILENT;
         if (watch->use != WATCH_QUIET) watch->was_busy = true;
         watch->lingers = message->lingers;
-        options->used(message->name, message->number, options->data);
+        options->used(message->name, message->number, message->gives_way, options->data);
     }
 }
 

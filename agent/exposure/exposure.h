@@ -16,8 +16,9 @@ struct exposure_options {
     const struct warden_facts *warden;
     bool requires_tickets; /* otherwise the cluster is open to everyone anyway */
     void *data;
-    /* A proxy has or has just had connections to the child, which were used `unused_ms` ago. */
-    void (*used)(const char *name, uint64_t unused_ms, void *data);
+    /* A proxy has or has just had connections to the child, which were used `unused_ms` ago.
+     * `is_unattended`: they are only those of clients that have reconnected by themselves. */
+    void (*used)(const char *name, uint64_t unused_ms, bool is_unattended, void *data);
     /* The link of a proxy that was using the child has ended. */
     void (*may_have_streams)(const char *name, void *data);
     /* start_admission_await. */

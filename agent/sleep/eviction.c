@@ -27,6 +27,7 @@
 struct requests {
     uint64_t epoch;
     uint64_t protected_until_ms;
+    enum { DEMAND_UNKNOWN, DEMAND_COMEBACK, DEMAND_REQUEST } demand; /* the strongest so far */
 };
 
 struct eviction {
@@ -54,13 +55,21 @@ static struct requests *add_request(struct eviction *eviction, const char *name)
         requests = g_new0(struct requests, 1);
         g_hash_table_insert(eviction->requests, g_strdup(name), requests);
     }
-    if (requests->epoch != assignment->epoch) *requests = (struct requests){assignment->epoch, 0};
+    if (requests->epoch != assignment->epoch)
+        *requests = (struct requests){.epoch = assignment->epoch};
     return requests;
 }
 
 void eviction_record_request(struct eviction *eviction, const char *name)
 {
-    add_request(eviction, name);
+    struct requests *requests = add_request(eviction, name);
+    if (requests != NULL) requests->demand = DEMAND_REQUEST;
+}
+
+void eviction_record_comeback(struct eviction *eviction, const char *name)
+{
+    struct requests *requests = add_request(eviction, name);
+    if (requests != NULL) requests->demand = MAX(requests->demand, DEMAND_COMEBACK);
 }
 
 void eviction_protect(struct eviction *eviction, const char *name, uint64_t duration_ms)
@@ -102,8 +111,10 @@ static bool examine(struct last_use *use, void *data)
 
     uint64_t now_ms = clock_boot_ms();
     const struct requests *requests = g_hash_table_lookup(eviction->requests, use->name);
-    if (requests != NULL && requests->epoch == assignment->epoch)
+    if (requests != NULL && requests->epoch == assignment->epoch) {
+        use->only_alarm = requests->demand == DEMAND_COMEBACK;
         return now_ms >= requests->protected_until_ms;
+    }
     use->only_alarm = alarm == ALARM_HANDLED;
     return use->only_alarm || use->since_ms + FIRST_REQUEST_MS <= now_ms;
 }

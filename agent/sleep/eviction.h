@@ -34,8 +34,10 @@ void eviction_close(struct eviction *eviction);
 
 /* Call when a child's status changes. Ignores NULL, and any child but a worker. */
 void eviction_track(struct eviction *eviction, const Brood__Assignment *assignment);
-/* A call or a visitor has reached the child. Like the next two, this ignores any but a worker. */
+/* A call or a visitor has reached the child. Like the next three, this ignores any but a worker. */
 void eviction_record_request(struct eviction *eviction, const char *name);
+/* A client has reconnected by itself. A worker that has had no other request gives way first. */
+void eviction_record_comeback(struct eviction *eviction, const char *name);
 /* The child may be in use for `duration_ms` in a way that the agent cannot see. */
 void eviction_protect(struct eviction *eviction, const char *name, uint64_t duration_ms);
 /* The child's assignment has ended. */

@@ -78,6 +78,7 @@ static enum header_kind classify(const struct header *header)
         KNOWN("content-type", HEADER_CONTENT_TYPE),
         KNOWN("accept", HEADER_ACCEPT),
         KNOWN("sec-fetch-mode", HEADER_FETCH_MODE),
+        KNOWN("user-agent", HEADER_USER_AGENT),
         KNOWN("connection", HEADER_CONNECTION),
         KNOWN("transfer-encoding", HEADER_TRANSFER_ENCODING),
         KNOWN("upgrade", HEADER_UPGRADE),

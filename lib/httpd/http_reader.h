@@ -23,6 +23,7 @@ enum header_kind {
     HEADER_CONTENT_TYPE,
     HEADER_ACCEPT,
     HEADER_FETCH_MODE,
+    HEADER_USER_AGENT,
     HEADER_FORWARDED_FOR, /* this and the next three say where a request comes from */
     HEADER_FORWARDED_HOST,
     HEADER_FORWARDED_PROTO,

@@ -129,6 +129,16 @@ bool forwarding_is_navigation(const struct http_reader *request)
     return accept != NULL && g_str_has_prefix(accept, "text/html");
 }
 
+/* Only the User-Agent marks a browser's WebSockets, and its requests to an insecure site. */
+enum initiator forwarding_guess_initiator(const struct http_reader *request)
+{
+    if (!has_method(request, "GET") || forwarding_is_navigation(request)) return INITIATOR_PERSON;
+    if (g_str_has_prefix(request->values[HEADER_USER_AGENT] ?: "", "Mozilla/"))
+        return INITIATOR_PAGE;
+    bool wants_events = g_str_has_prefix(request->values[HEADER_ACCEPT] ?: "", "text/event-stream");
+    return request->upgrades || wants_events ? INITIATOR_PROGRAM : INITIATOR_PERSON;
+}
+
 bool forwarding_is_event_stream(const struct http_reader *response)
 {
     static const char wanted[] = "text/event-stream";

@@ -6,6 +6,7 @@
 #include "lib/base/address.h"
 #include "lib/httpd/http_reader.h"
 #include "proxy/decide/cause.h"
+#include "proxy/decide/comebacks.h"
 
 /* The pointers are borrowed from the request. */
 struct destination {
@@ -25,6 +26,7 @@ bool forwarding_accepts_upgrade(const struct http_reader *request,
 bool forwarding_may_repeat(const struct http_reader *request);
 /* Whether a browser wants the response for its window. */
 bool forwarding_is_navigation(const struct http_reader *request);
+enum initiator forwarding_guess_initiator(const struct http_reader *request);
 bool forwarding_is_event_stream(const struct http_reader *response);
 /* Whether the response's body is sent to the client in chunks. */
 bool forwarding_uses_chunks(const struct http_reader *request, const struct http_reader *response);

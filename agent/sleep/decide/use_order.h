@@ -16,7 +16,7 @@
 struct last_use {
     const char *name;
     uint64_t since_ms;
-    bool only_alarm; /* it has handled an alarm, and has had no request */
+    bool only_alarm; /* it has had no request, but an alarm or a client that has reconnected */
 };
 
 struct use_query {

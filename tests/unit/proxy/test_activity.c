@@ -1,5 +1,6 @@
 /* What counts as the use of a process through the proxy. */
 #include "proxy/decide/activity.h"
+#include "proxy/decide/comebacks.h"
 #include "proxy/decide/stream_content.h"
 #include "tests/unit/cli/suites.h"
 
@@ -60,6 +61,24 @@ START_TEST(a_stream_keeps_the_place_while_it_has_data_unless_that_is_a_trickle)
 }
 END_TEST
 
+START_TEST(the_pause_before_a_comeback_doubles_until_somebody_uses_the_key)
+{
+    static const uint64_t pauses_ms[] = {3000, 6000, 12000, 24000, 48000, 60000, 60000};
+    struct comebacks *comebacks = comebacks_new();
+    for (unsigned i = 0; i < G_N_ELEMENTS(pauses_ms); i++) {
+        comebacks_add(comebacks, "a", i);
+        ck_assert_uint_eq(comebacks_wait_ms(comebacks, "a", INITIATOR_PROGRAM, i), pauses_ms[i]);
+        ck_assert_uint_eq(comebacks_wait_ms(comebacks, "a", INITIATOR_PAGE, i), 60000);
+        ck_assert_uint_eq(comebacks_wait_ms(comebacks, "a", INITIATOR_PERSON, i), 0);
+    }
+    ck_assert_uint_eq(comebacks_wait_ms(comebacks, "a", INITIATOR_PAGE, 70000), 0);
+    comebacks_remove(comebacks, "a");
+    comebacks_add(comebacks, "a", 70000);
+    ck_assert_uint_eq(comebacks_wait_ms(comebacks, "a", INITIATOR_PROGRAM, 71000), 2000);
+    comebacks_free(comebacks);
+}
+END_TEST
+
 START_TEST(a_series_of_long_polls_keeps_the_place_no_longer_than_one_request)
 {
     struct activity activity = {};
@@ -85,6 +104,7 @@ Suite *activity_suite(void)
     tcase_add_test(tests, a_websocket_is_closed_only_between_frames_and_only_once);
     tcase_add_loop_test(tests, a_stream_keeps_the_place_while_it_has_data_unless_that_is_a_trickle,
                         0, 2);
+    tcase_add_test(tests, the_pause_before_a_comeback_doubles_until_somebody_uses_the_key);
     tcase_add_test(tests, a_series_of_long_polls_keeps_the_place_no_longer_than_one_request);
     suite_add_tcase(suite, tests);
     return suite;

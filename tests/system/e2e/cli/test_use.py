@@ -36,6 +36,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.path == "/finish":
             flag.unlink()
         self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
+    def do_POST(self):
+        self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Type: text/event-stream\r\n\r\n")
+        self.rfile.read()
 address = os.environ["BROOD_ADDRESS"], int(os.environ["PORT"])
 http.server.ThreadingHTTPServer(address, Handler).serve_forever(0.05)
 """
@@ -133,6 +136,33 @@ def test_keys_with_streams_give_way_in_the_order_of_their_last_data(cluster):
             assert get("second") == 200
         assert set(events.read_body()) == set(b":\n")
         assert awake(cluster) == {"talking", "first", "second"}
+
+
+def test_a_tab_that_reconnects_waits_and_then_gives_way_before_a_user_who_has_paused(cluster):
+    deploy_notebooks(cluster, {"max_running": 3})
+    tab = open_socket("tab")
+    wait_until("it is silent", lambda: "a silent" in show(cluster, "tab"))
+    assert [get(key) for key in ("first", "user", "second")] == [200] * 3
+    assert tab.read(4) == GOING_AWAY
+    for headers in UPGRADE, ["Accept: */*"]:
+        assert begin("tab", "/socket", "User-Agent: Mozilla/5.0", *headers).read_status() == 429
+    tab = open_socket("tab")  # a program is only delayed
+    wait_until("it is silent", lambda: "a silent" in show(cluster, "tab"))
+    assert get("third") == 200
+    wait_until("it has given way", lambda: awake(cluster) == {"user", "second", "third"})
+    assert begin("tab", "/", "User-Agent: Mozilla/5.0", "Accept: text/html").read_status() != 429
+    wait_until("a person wakes it", lambda: "tab" in awake(cluster))
+
+
+@pytest.mark.timeout(120)
+def test_a_streamed_answer_that_gives_way_does_not_look_complete(cluster):
+    deploy_notebooks(cluster, {"max_running": 1})
+    answer = visit(request("Content-Length: 0", line="POST / HTTP/1.1", host="alice.lab.localhost"))
+    assert answer.read_status() == 200
+    wait_until("its time is up", lambda: "a silent" in show(cluster, "alice"), 60)
+    assert get("bob") == 200
+    with contextlib.suppress(ConnectionResetError):
+        assert answer.read() == b""
 
 
 def test_a_key_gives_way_between_the_requests_of_a_tab_that_polls(cluster):
