@@ -58,8 +58,13 @@ static void put_report(struct agent *agent, const Brood__ChildStatus *status)
     if (start == START_AWAITS_ARTIFACTS) reported.reason = (char *)"fetching artifacts";
     if (start == START_AWAITS_CLEANUP)
         reported.reason = (char *)"waiting for the clean-up of an earlier start";
+    g_autofree char *queued = NULL;
     if (start == START_AWAITS_ADMISSION) {
-        reported.reason = (char *)"waiting for its turn: the node is busy with other starts";
+        /* A program that keeps failing must not look like a busy node. */
+        queued = status->last_failure != NULL
+                     ? g_strdup_printf("waiting for its turn to restart (%s)", status->last_failure)
+                     : g_strdup("waiting for its turn: the node is busy with other starts");
+        reported.reason = queued;
         MESSAGE_SET(&reported, awaits_admission, true);
     }
     artifact_refs_show(agent->artifacts, &reported);

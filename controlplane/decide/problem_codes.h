@@ -92,7 +92,7 @@ ROW(LIMIT_NOT_ENFORCED, WARNING, CHILD, "A child's limit is not enforced",
     "limit")
 ROW(LIMIT_EXCEEDED, WARNING, CHILD,
     "A child has recently reached one of its limits, or its share of a pool",
-    "raise the limit, or stop or remove the child")
+    "if this recurs, raise the limit, or stop the child")
 ROW(OUTDATED_CODE, WARNING, CHILD, "A child runs a replaced program or library", "brood restart {}")
 ROW(OUTDATED_SECRET, WARNING, CHILD, "A child runs with an outdated or discarded secret",
     "brood restart {}")

@@ -38,6 +38,7 @@ struct disk_limit {
 
     bool is_unmeasurable;              /* as of the last walk */
     struct disk_walk *walk;            /* NULL: none is in progress */
+    struct disk_usage usage;           /* the result of the last one */
     uint64_t measured_ms;              /* when the last one ended; 0: the next is due at once */
     uint64_t measured_cpu_us, cost_us; /* `cpu_us` when it began, and the CPU time that it took */
 };
@@ -91,16 +92,16 @@ static void begin_walk(struct disk_limit *limit, GArray *processes)
 /* Returns true when the walk has ended. */
 static bool continue_walk(struct disk_limit *limit, const struct space *space)
 {
-    uint64_t used_bytes, began_us = own_cpu_us();
-    bool is_done = disk_walk_step(limit->walk, &used_bytes);
+    uint64_t began_us = own_cpu_us();
+    bool is_done = disk_walk_step(limit->walk, &limit->usage);
     limit->cost_us += own_cpu_us() - began_us;
     if (!is_done) return false;
     g_clear_pointer(&limit->walk, disk_walk_free);
     limit->measured_ms = clock_boot_ms();
     /* A child that cannot be measured answers for all that is written to the disk. */
-    limit->is_unmeasurable = used_bytes == UINT64_MAX;
-    if (limit->is_unmeasurable) used_bytes = limit->guard.limit_bytes + space->used_bytes;
-    disk_guard_see_usage(&limit->guard, used_bytes, space->free_bytes);
+    limit->is_unmeasurable = limit->usage.bytes == UINT64_MAX;
+    if (limit->is_unmeasurable) limit->usage.bytes = limit->guard.limit_bytes + space->used_bytes;
+    disk_guard_see_usage(&limit->guard, limit->usage, space->free_bytes);
     return true;
 }
 
@@ -113,7 +114,7 @@ static bool is_walk_due(const struct disk_limit *limit, const struct space *spac
     uint64_t pause_us = MIN(limit->cost_us * ACTIVITY_PER_COST, ACTIVITY_MAX_US);
     bool is_urgent = space->headroom_bytes == 0;
     if (age_ms < (is_urgent ? 0 : ACTIVE_PERIOD_MS) + pause_us / 1000) return false;
-    if (!knows_cpu) return true;
+    if (!knows_cpu || (disk_guard_may_ease(guard) && age_ms >= ACTIVE_PERIOD_MS)) return true;
     uint64_t spent_us = limit->cpu_us - limit->measured_cpu_us;
     if (guard->restraint != DISK_WITHIN) return spent_us > 0; /* deleting takes little CPU time */
     return spent_us >=
@@ -166,9 +167,10 @@ static const char *describe_effect(const struct disk_limit *limit)
     switch (limit->guard.restraint) {
     case DISK_WITHIN: return "and is below it again";
     case DISK_TOLERATED: break;
+    case DISK_EASED:
     case DISK_SMALL_FILES:
-        return "and the node's disk is nearly full, so it can write only files of up to 1 MiB "
-               "until it deletes some";
+        return "and the node's disk is nearly full, so it can write only a little until it deletes "
+               "files";
     case DISK_NO_WRITES:
         return "and kept growing on the node's nearly full disk, so it cannot write to files until "
                "it deletes some";
@@ -259,7 +261,9 @@ static void guard_start(struct disk_limit *limit)
     for (begin_walk(limit, g_array_new(FALSE, FALSE, sizeof(pid_t))); limit->walk != NULL;)
         continue_walk(limit, &space);
     disk_guard_see_disk(&limit->guard, space.headroom_bytes);
-    disk_guard_see_usage(&limit->guard, limit->guard.used_bytes, space.free_bytes);
+    /* Without a process, the files cannot have grown from one measurement to the next. */
+    for (unsigned i = 0; i < 2; i++)
+        disk_guard_see_usage(&limit->guard, limit->usage, space.free_bytes);
     limit->context->file_size_limit = disk_guard_file_size_limit(&limit->guard);
 }
 

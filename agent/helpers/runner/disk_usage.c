@@ -1,5 +1,4 @@
 #include "agent/helpers/runner/disk_usage.h"
-#include "agent/isolation/decide/disk_rules.h"
 #include "lib/base/each.h"
 #include "lib/base/proc/proc.h"
 #include "lib/model/limits.h"
@@ -26,7 +25,7 @@ struct disk_walk {
     uint64_t entries_max;
     unsigned descriptors; /* that have been examined */
     pid_t scanned_thread; /* whose descriptors were examined last */
-    uint64_t bytes;
+    struct disk_usage usage;
     uint64_t entries; /* UINT64_MAX if the files cannot be measured */
 };
 
@@ -48,7 +47,8 @@ static void count(struct disk_walk *walk, const struct stat *status)
     if (S_ISREG(status->st_mode) && status->st_nlink != 1) {
         if (!g_hash_table_add(walk->counted, g_memdup2(&inode, sizeof inode))) bytes = 0;
     }
-    walk->bytes += MAX(bytes, DISK_ENTRY_BYTES);
+    walk->usage.bytes += MAX(bytes, DISK_ENTRY_BYTES);
+    walk->usage.largest_file_bytes = MAX(walk->usage.largest_file_bytes, bytes);
 }
 
 /* Returns NULL if the directory cannot be opened. */
@@ -137,7 +137,7 @@ static void count_deleted_files_of_thread(pid_t thread, void *data)
     count_deleted_files(walk, thread, "map_files");
 }
 
-bool disk_walk_step(struct disk_walk *walk, uint64_t *bytes)
+bool disk_walk_step(struct disk_walk *walk, struct disk_usage *usage)
 {
     bool has_more = true;
     for (unsigned i = 0; has_more && i < ENTRIES_PER_STEP; i++)
@@ -145,7 +145,8 @@ bool disk_walk_step(struct disk_walk *walk, uint64_t *bytes)
     if (has_more) return false;
     EACH_ELEMENT (const pid_t, pid, walk->processes)
         proc_each_thread(*pid, count_deleted_files_of_thread, walk);
-    *bytes = walk->entries > walk->entries_max ? UINT64_MAX : walk->bytes;
+    *usage = walk->usage;
+    if (walk->entries > walk->entries_max) usage->bytes = UINT64_MAX;
     return true;
 }
 

@@ -89,8 +89,8 @@ void disk_guard_see_disk(struct disk_guard *guard, uint64_t headroom_bytes)
 {
     if (guard->used_bytes < guard->limit_bytes) guard->restraint = DISK_WITHIN;
     else if (headroom_bytes > 0) guard->restraint = DISK_TOLERATED;
-    else guard->restraint = MAX(guard->restraint, DISK_SMALL_FILES);
-    if (guard->restraint < DISK_SMALL_FILES) guard->small_files_bytes = 0;
+    else if (guard->restraint < DISK_EASED) guard->restraint = DISK_SMALL_FILES;
+    if (guard->restraint < DISK_EASED) guard->restrained_bytes = guard->eased_file_bytes = 0;
     if (guard->restraint < DISK_NO_WRITES) guard->no_writes_bytes = 0;
 }
 
@@ -101,16 +101,31 @@ static uint64_t follow_growth(uint64_t *least_bytes, uint64_t used_bytes)
     return used_bytes - *least_bytes;
 }
 
-void disk_guard_see_usage(struct disk_guard *guard, uint64_t used_bytes, uint64_t free_bytes)
+bool disk_guard_may_ease(const struct disk_guard *guard)
 {
-    guard->used_bytes = used_bytes;
-    if (guard->restraint < DISK_SMALL_FILES) return;
+    return guard->restraint == DISK_SMALL_FILES && guard->eased_file_bytes == 0;
+}
+
+void disk_guard_see_usage(struct disk_guard *guard, struct disk_usage usage, uint64_t free_bytes)
+{
+    bool has_settled = guard->restrained_bytes != 0 && usage.bytes <= guard->used_bytes;
+    guard->used_bytes = usage.bytes;
+    if (guard->restraint < DISK_EASED) return;
     uint64_t margin_bytes = MAX(free_bytes / 16, 2 * DISK_SMALL_FILE_BYTES);
-    if (follow_growth(&guard->small_files_bytes, used_bytes) <= margin_bytes)
+    bool has_grown = follow_growth(&guard->restrained_bytes, usage.bytes) > margin_bytes;
+    if (disk_guard_may_ease(guard) && has_settled) {
+        guard->restraint = DISK_EASED;
+        guard->eased_file_bytes = usage.largest_file_bytes + DISK_SMALL_FILE_BYTES;
+    } else if (!has_grown) {
+        guard->restraint = MIN(guard->restraint, DISK_SMALL_FILES);
+    } else if (guard->restraint == DISK_EASED) {
         guard->restraint = DISK_SMALL_FILES;
-    else if (guard->restraint == DISK_SMALL_FILES) guard->restraint = DISK_NO_WRITES;
-    else if (follow_growth(&guard->no_writes_bytes, used_bytes) > margin_bytes)
+        guard->restrained_bytes = 0;
+    } else if (guard->restraint == DISK_SMALL_FILES) {
+        guard->restraint = DISK_NO_WRITES;
+    } else if (follow_growth(&guard->no_writes_bytes, usage.bytes) > margin_bytes) {
         guard->restraint = DISK_KILLED;
+    }
 }
 
 uint64_t disk_guard_safe_ms(const struct disk_guard *guard, uint64_t headroom_bytes)
@@ -121,6 +136,7 @@ uint64_t disk_guard_safe_ms(const struct disk_guard *guard, uint64_t headroom_by
 
 uint64_t disk_guard_file_size_limit(const struct disk_guard *guard)
 {
-    if (guard->restraint < DISK_SMALL_FILES) return UINT64_MAX;
+    if (guard->restraint < DISK_EASED) return UINT64_MAX;
+    if (guard->restraint == DISK_EASED) return guard->eased_file_bytes;
     return guard->restraint == DISK_SMALL_FILES ? DISK_SMALL_FILE_BYTES : 0;
 }

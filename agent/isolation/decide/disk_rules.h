@@ -36,10 +36,16 @@ bool allowance_is_reached(const struct allowance *allowance, uint64_t used);
 
 #define DISK_SMALL_FILE_BYTES (UINT64_C(1) << 20)
 
+struct disk_usage {
+    uint64_t bytes;
+    uint64_t largest_file_bytes; /* without its holes */
+};
+
 /* In the order of severity. */
 enum disk_restraint {
     DISK_WITHIN,      /* the child is within its limit */
     DISK_TOLERATED,   /* it is not, but the disk has room */
+    DISK_EASED,       /* no file can get much longer than its largest is */
     DISK_SMALL_FILES, /* it cannot write beyond DISK_SMALL_FILE_BYTES in any file */
     DISK_NO_WRITES,   /* it cannot write to any file */
     DISK_KILLED,      /* its processes must end */
@@ -50,9 +56,10 @@ struct disk_guard {
     uint64_t limit_bytes;
     uint64_t used_bytes; /* at the last measurement */
     enum disk_restraint restraint;
-    /* The least that it was found to use under DISK_SMALL_FILES and under DISK_NO_WRITES. 0: it has
-     * not been measured since that began. */
-    uint64_t small_files_bytes, no_writes_bytes;
+    /* The least that it was found to use since DISK_EASED or DISK_SMALL_FILES began, and under
+     * DISK_NO_WRITES. 0: it has not been measured since. */
+    uint64_t restrained_bytes, no_writes_bytes;
+    uint64_t eased_file_bytes; /* the longest file under DISK_EASED; 0: that is still to come */
 };
 
 /* How much may still be written to a file system before it is nearly full. */
@@ -61,7 +68,9 @@ uint64_t disk_headroom_bytes(struct supply bytes, struct supply inodes);
  * in progress: it would count what was written before. */
 void disk_guard_see_disk(struct disk_guard *guard, uint64_t headroom_bytes);
 /* Takes a measurement of the child. Call disk_guard_see_disk next. */
-void disk_guard_see_usage(struct disk_guard *guard, uint64_t used_bytes, uint64_t free_bytes);
+void disk_guard_see_usage(struct disk_guard *guard, struct disk_usage usage, uint64_t free_bytes);
+/* Whether a measurement that finds no growth would lead to DISK_EASED. That happens only once. */
+bool disk_guard_may_ease(const struct disk_guard *guard);
 /* The time in which the child cannot both exceed its limit and use up the headroom. */
 uint64_t disk_guard_safe_ms(const struct disk_guard *guard, uint64_t headroom_bytes);
 /* The RLIMIT_FSIZE of its processes; UINT64_MAX: none. */

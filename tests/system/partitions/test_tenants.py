@@ -451,6 +451,13 @@ def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_di
     def can_write(key, size):
         return attempt(cluster, f"files/{key}", f"head -c {size} /dev/zero >new").returncode == 0
 
+    def can_append(key):
+        return attempt(cluster, f"files/{key}", "echo line >>big").returncode == 0
+
+    def is_restrained():
+        limits = pathlib.Path(f"/proc/{cluster.child('files/mallory')['pid']}/limits")
+        return re.search(r"Max file size +(\w+)", limits.read_text())[1] != "unlimited"
+
     data = cluster.home("n1") / "agent/data"
     data.mkdir(exist_ok=True)
     call("mount", "-t", "tmpfs", "-o", "mode=711,size=320m", "none", str(data))
@@ -471,7 +478,9 @@ def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_di
     assert can_write("mallory", "2M")
 
     assert "too large" in attempt(cluster, "files/mallory", "cat /dev/zero >big").stderr
-    await_limit(cluster, "only files of up to 1 MiB")
+    await_limit(cluster, "can write only a little")
+    # A program must be able to append to its log, or its user could not delete anything.
+    wait_until("it can append", lambda: can_append("mallory"), 60)
     assert can_write("alice", "2M") and can_write("mallory", "100K")
     assert cluster.child("files/mallory")["pid"] == mallory["pid"]
 
@@ -482,12 +491,11 @@ def test_without_quotas_a_key_above_its_limit_gives_way_only_on_a_nearly_full_di
     wait_until("it restarts", lambda: cluster.child("files/mallory")["pid"] != mallory["pid"], 60)
     assert serves(cluster, "mallory") and can_write("alice", "2M")
     assert "was killed because it kept growing" in run(cluster, "logs", "files/mallory")
-    limits = pathlib.Path(f"/proc/{cluster.child('files/mallory')['pid']}/limits")
-    assert str(1 << 20) in re.search("Max file size.*", limits.read_text())[0]
+    assert is_restrained() and can_append("mallory")
 
     shell(cluster, "files/mallory", "rm -- *")
     await_limit(cluster, "below it again")
-    assert str(1 << 20) not in re.search("Max file size.*", limits.read_text())[0]
+    assert not is_restrained()
     assert cluster.child("files/alice")["pid"] == alice["pid"]
 
 

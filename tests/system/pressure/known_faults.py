@@ -10,10 +10,9 @@ import re
 import typing
 
 from tests.system.pressure.commands import Command
-from tests.system.pressure.loads import Load
 from tests.system.pressure.operations import Launch
 from tests.system.pressure.properties import Property
-from tests.system.pressure.setting import MIB, SITE, Setting
+from tests.system.pressure.setting import SITE, Setting
 
 ISOLATION, RECOVERY, RETENTION, REFUSAL, ONCE, TRUTH, SLEEP = Property
 OMITTED = re.escape("asleep ((0, False)")

@@ -336,11 +336,13 @@ START_TEST(a_child_is_restrained_further_only_while_it_grows_on_a_full_disk)
         {204, 0, DISK_SMALL_FILES}, {205, 0, DISK_NO_WRITES},   {220, 0, DISK_NO_WRITES},
         {220, 0, DISK_NO_WRITES},   {100, 0, DISK_SMALL_FILES}, {105, 0, DISK_NO_WRITES},
         {105, 1, DISK_TOLERATED},   {110, 0, DISK_SMALL_FILES}, {110, 0, DISK_SMALL_FILES},
-        {120, 0, DISK_NO_WRITES},   {120, 0, DISK_NO_WRITES},   {125, 0, DISK_KILLED},
+        {110, 0, DISK_EASED},       {114, 0, DISK_EASED},       {115, 0, DISK_SMALL_FILES},
+        {116, 0, DISK_SMALL_FILES}, {116, 0, DISK_SMALL_FILES}, /* it is eased only once */
+        {121, 0, DISK_NO_WRITES},   {121, 0, DISK_NO_WRITES},   {126, 0, DISK_KILLED},
     };
     struct disk_guard guard = {.limit_bytes = 8 * MIB};
     for (size_t i = 0; i < G_N_ELEMENTS(steps); i++) {
-        disk_guard_see_usage(&guard, steps[i].used_mib * MIB, 64 * MIB);
+        disk_guard_see_usage(&guard, (struct disk_usage){steps[i].used_mib * MIB, MIB}, 64 * MIB);
         disk_guard_see_disk(&guard, steps[i].headroom_mib * MIB);
         ck_assert_msg(guard.restraint == steps[i].expected, "step %zu: %d", i, guard.restraint);
     }
