@@ -81,8 +81,8 @@ class Site:
 
         def work():
             for step in range(10 * seconds):
-                end = time.monotonic() + 0.025
-                while time.monotonic() < end:
+                end = time.thread_time() + 0.025
+                while time.thread_time() < end:
                     pass
                 pathlib.Path("progress").write_text(str(step))
                 time.sleep(0.075)
