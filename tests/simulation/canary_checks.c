@@ -3,6 +3,7 @@
 #include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/step_index.h"
 #include "raft_fsm/store/worker_health.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/rollout_checks.h"
 #include "tests/simulation/world.h"
@@ -181,7 +182,8 @@ static void record_resume(const struct rollout *rollout)
 void canary_checks_applied(const struct state *state, const Brood__Command *command)
 {
     /* A recovered cluster does not know what has happened since its copy was made. */
-    if (command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA) g_hash_table_remove_all(accounts);
+    if (checks_precedes_era(state) || command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA)
+        g_hash_table_remove_all(accounts);
     if (command->kind_case == BROOD__COMMAND__KIND_ROLLOUT_REQUEST &&
         command->rollout_request->kind == BROOD__ROLLOUT_REQUEST__KIND__RESUME)
         record_resume(state_rollout(state, command->rollout_request->rollout));

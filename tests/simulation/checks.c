@@ -56,6 +56,7 @@ static struct {
     unsigned exempt[NODES_MAX + 1];
     uint64_t exempt_overlaps;
     moment recovered_at; /* the last time; 0: never */
+    uint64_t era_id;     /* of that recovery */
 } checks;
 
 void checks_open(const struct checks_options *options)
@@ -348,15 +349,21 @@ uint64_t checks_readable(void)
     return checks.recovered_at != 0 ? 0 : checks.applied;
 }
 
-void checks_forget_history(moment copied_at, uint64_t era_index)
+void checks_forget_history(moment copied_at, uint64_t era_id, uint64_t era_index)
 {
     file_checks_forget_history();
     /* A copy that has missed a recovery may begin below that one's era: docs/guides/recovery.md. */
     if (copied_at < checks.recovered_at) checks.acknowledged = MIN(checks.acknowledged, era_index);
     checks.recovered_at = world_now();
+    checks.era_id = era_id;
     state_checks_recovered();
     g_hash_table_remove_all(checks.entries);
     g_hash_table_remove_all(checks.digests);
+}
+
+bool checks_precedes_era(const struct state *state)
+{
+    return state_era(state).id < checks.era_id;
 }
 
 static void check_entry(uint64_t index, const uint8_t *bytes, size_t size)

@@ -37,7 +37,11 @@ void checks_acknowledged(uint64_t index);
 /* The index that a consistent read must show at least, if it begins now. */
 uint64_t checks_readable(void);
 /* All servers resume from an older copy, whose last entries may never have been committed. */
-void checks_forget_history(moment copied_at, uint64_t era_index);
+void checks_forget_history(moment copied_at, uint64_t era_id, uint64_t era_index);
+/* Whether the state results from an entry of that copy. One that had not been committed is applied
+ * for the first time after the recovery, but does not follow what the checks have seen last. */
+struct state;
+bool checks_precedes_era(const struct state *state);
 
 /* After the last fault: describes the first thing that has not settled (free with g_free), or
  * returns NULL. Sets `waits` if that is a rollout, or a child that is delayed because it exhausted

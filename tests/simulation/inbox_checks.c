@@ -4,6 +4,7 @@
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/removed_data.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/state_checks.h"
 #include "tests/simulation/world.h"
@@ -51,6 +52,7 @@ static struct {
      * operator has dropped messages of, or has removed, until its worker is gone. */
     unsigned resent, removed;
     unsigned dropped; /* a BIT for the trader whose messages the current command drops */
+    unsigned era;     /* in which the current command was proposed */
 } checks;
 
 static const char *const names[] = {TRADER_CHILD,        TRADER_SERVICE "/a", TRADER_SERVICE "/b",
@@ -241,7 +243,7 @@ static void commit_deed(struct deed *deed, uint64_t index)
     switch (deed->kind) {
     case DEED_SEND:
         letter->progress = LETTER_SENT;
-        letter->era = state_checks_era();
+        letter->era = checks.era;
         letter->sent_index = index;
         break;
     case DEED_HANDLE:
@@ -334,7 +336,7 @@ static void find_letters(const struct state *state)
             *place |= BIT(trader);
             letter->now.is_begun |= message->state == INBOX_STATE(BEGUN);
             letter->has_come_back |= is_returned;
-            if (is_returned) letter->returned_era = MIN(letter->returned_era, state_checks_era());
+            if (is_returned) letter->returned_era = MIN(letter->returned_era, checks.era);
             letter->lets_calls_pass |= message->state == INBOX_STATE(SET_ASIDE);
             letter->last_index = state_index(state);
         }
@@ -453,7 +455,9 @@ void inbox_checks_applied(const struct state *state, const Brood__Command *comma
                           const struct apply_result *result)
 {
     if (checks.letters->len == 0) return;
-    bool is_recovery = command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA;
+    bool is_from_copy = checks_precedes_era(state);
+    bool is_recovery = is_from_copy || command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA;
+    checks.era = state_checks_era() - is_from_copy;
     checks.resent = checks.dropped = 0;
     find_letters(state);
     if (command->kind_case == BROOD__COMMAND__KIND_KEY_REQUEST)

@@ -273,7 +273,7 @@ void lease_checks_applied(const struct state *state, const Brood__Command *comma
         break;
     default: break;
     }
-    if (state_era(state).settling) return;
+    if (state_era(state).settling || checks_precedes_era(state)) return;
     leases.last_version = parameters->version;
     leases.last_parameters_known = true;
 }

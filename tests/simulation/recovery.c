@@ -184,7 +184,7 @@ static void recover(void *data)
     era->id = MAX(era->id, server_get(1)->disk.mark.era_id + 1);
     for (unsigned i = 1; i <= servers_count(); i++)
         server_kill(i); /* the end of another fault may have started it */
-    checks_forget_history(recovery->copied_at, era->index);
+    checks_forget_history(recovery->copied_at, era->id, era->index);
     unsigned majority = servers_count() / 2 + 1;
     for (unsigned i = 1; i <= majority; i++)
         replace_disk(recovery, server_get(i));

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/store/versions.h"
+#include "tests/simulation/checks.h"
 #include "tests/simulation/coverage.h"
 #include "tests/simulation/server.h"
 #include "tests/simulation/workload.h"
@@ -155,7 +156,8 @@ void version_checks_applied(const struct state *state, const Brood__Command *com
         command->key_request->kind == BROOD__KEY_REQUEST__KIND__BRING_BACK)
         g_hash_table_insert(checks.requests, GSIZE_TO_POINTER(state_index(state)),
                             message_new(&brood__restore_request__descriptor));
-    checks.has_recovered |= command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA;
+    checks.has_recovered |=
+        checks_precedes_era(state) || command->kind_case == BROOD__COMMAND__KIND_BEGIN_ERA;
     if (checks.has_recovered) return;
     g_autofree char *after = NULL;
     g_autoptr(GPtrArray) lists = state_files_page(state, &after, SIZE_MAX);
