@@ -425,9 +425,7 @@ void callers_assist(const struct state *state)
                         NULL);
 }
 
-/* Simulated agents do not learn the servers' date. So one whose clock has fallen behind lets a
- * worker sleep with an alarm that is overdue for the leader, which wakes it after a back-off. */
-static bool is_postponed_by_clock_skew(const char *name)
+bool is_postponed_by_clock_skew(const char *name)
 {
     const struct server *leader = servers_leader();
     const struct key_record *sleeper = state_sleeper(server_state(leader), name);

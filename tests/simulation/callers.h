@@ -23,6 +23,10 @@ uint64_t earliest_date_ms(void);
 void set_all_clocks(uint64_t date_ms);
 /* Sets only those that are behind that date. */
 void advance_clocks(uint64_t date_ms);
+/* Simulated agents do not learn the servers' date. So one whose clock has fallen behind lets a
+ * worker sleep with an alarm, or the repeat of a failed message, that is overdue for the leader,
+ * which wakes it after a back-off. There must be a leader. */
+bool is_postponed_by_clock_skew(const char *name);
 
 /* Whether the child of this name is one of the counters. */
 bool callers_use(const char *name);

@@ -450,6 +450,8 @@ static void add_backlog(struct backlog *backlog, const struct state *state, unsi
             backlog->pending_at = trader;
             backlog->due_ms = MAX(backlog->due_ms, MAX(message->arrived_at, message->retry_at));
             backlog->is_pausing |= message->retry_at != 0;
+            if (message->failures > 0 && is_postponed_by_clock_skew(trader_name(trader)))
+                backlog->due_ms = MAX(backlog->due_ms, sleeper->wake_at_ms);
         }
     }
 }
