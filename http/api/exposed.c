@@ -6,6 +6,7 @@
 #include "http/api/traffic_history.h"
 #include "http/core/overloads.h"
 #include "http/core/request_input.h"
+#include "http/core/request_wait.h"
 #include "http/core/response.h"
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
@@ -122,10 +123,8 @@ static void record_largest_holder(struct request *request, const struct state *s
                   clock_boot_ms());
 }
 
-void exposed_post(struct request *request)
+static void answer_query(struct request *request)
 {
-    if (!request_flag(request, "stale", &request->stale)) return;
-    if (!request->stale && forward_unless_leader(request)) return;
     message_autofree Brood__RouteQuery *query =
         request_decode_tolerant(request, &brood__route_query__descriptor);
     if (query == NULL) return;
@@ -150,4 +149,19 @@ void exposed_post(struct request *request)
     if (answer->index == 0)
         response_problem(request, FAULT_UNAVAILABLE, "", "this server has no state yet");
     else response_message(request, MHD_HTTP_OK, &answer->base);
+}
+
+static void on_confirmed(struct request *request, struct operation *barrier)
+{
+    if (barrier->result.fault.code == FAULT_NONE) answer_query(request);
+    else response_fault(request, &barrier->result.fault);
+}
+
+/* A proxy answers 404 for what the list lacks, and a deposed leader may not know of a new service.
+ */
+void exposed_post(struct request *request)
+{
+    if (!request_flag(request, "stale", &request->stale)) return;
+    if (request->stale) answer_query(request);
+    else if (!forward_unless_leader(request)) request_barrier(request, on_confirmed);
 }

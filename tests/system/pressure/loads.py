@@ -6,6 +6,7 @@ clients. All combinations are judged by the same rules, in `Load.perform`."""
 import collections
 import concurrent.futures
 import contextlib
+import re
 import time
 import typing
 
@@ -21,6 +22,7 @@ from tests.system.pressure.service import (
 from tests.system.pressure.setting import KIB, MIB, ROOM, SITE
 
 MAX_ELECTIONS = 2
+NOT_SAVED = 502
 LINGER_S = 7  # longer than brood takes to measure a directory, and than the shorter idle time
 
 
@@ -140,6 +142,16 @@ class Load(typing.NamedTuple):
         for response in own if ACTIONS[self.action].is_harmless else ():
             require(response.status in served, Property.REFUSAL, f"a client gets {response}")
 
+    def read_at_limit(self, cluster, key):
+        """A durable response must not reveal files for which the machine's disk has no room."""
+        service = cluster.service
+        if self.action == "fill_disk" and cluster.setting.durable_responses:
+            unsaved = rf"{service.name}/{key}: its files on '\w+' are not saved: the \w+'s disk"
+            has_failed = service.send(key, READ).status == NOT_SAVED
+            if has_failed and re.search(unsaved, cluster.admin.inspect("status").stdout):
+                return
+        service.read(key, Property.REFUSAL)
+
     def perform(self, cluster):
         service, action = cluster.service, ACTIONS[self.action]
         friends = service.new_keys("friend", self.keys * self.has_friends)
@@ -158,7 +170,7 @@ class Load(typing.NamedTuple):
                 for key in cluster.residents + friends:
                     service.insist(key, Property.ISOLATION)
                 # Whoever is at a limit can still read.
-                at_once(lambda key: service.read(key, Property.REFUSAL), keys)
+                at_once(lambda key: self.read_at_limit(cluster, key), keys)
 
         cluster.fleet.note("# the clients clean up, and leave")
         everybody = keys + friends

@@ -78,6 +78,20 @@ def test_routes_show_what_a_token_may_call_and_only_the_workers_that_it_asks_for
     assert [each["node"] for each in third["workers"]] == [None]
 
 
+@pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=0)
+def test_a_leader_without_a_majority_does_not_pass_its_routes_off_as_current(cluster):
+    leader = cluster.wait_leader()
+    cluster.api("POST", ROUTES, {}, server=leader)
+    others = [cluster.server(number) for number in cluster.numbers() if number != leader]
+    for other in others:
+        other.freeze()
+    current = cluster.request("POST", ROUTES, {}, leader, again=False)
+    stale = cluster.request("POST", f"{ROUTES}?stale", {}, leader)
+    for other in others:
+        other.thaw()
+    assert (current.status, stale.status) == (503, 200)
+
+
 @pytest.mark.cluster(servers=1, agents=0)
 def test_no_application_can_take_the_host_name_of_another(cluster):
     def put(name, *hosts, status=200, **fields):
