@@ -4971,6 +4971,11 @@ components:
         text: {"type": "string", "maxLength": 65536, "nullable": true, "description": "The file's content. Requires `to`."}
         unpack: {"type": "boolean", "x-default": false, "description": "Unpacks a zip or tar archive (plain, gzip, xz or zstd)."}
         to: {"type": "string", "nullable": true, "description": "The relative path to write or unpack to. A file's default is the URL's last part."}
+    ArtifactSet:
+      type: "object"
+      description: "The content of one directory in a node's artifact cache."
+      properties:
+        artifacts: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}}
     Assignment:
       type: "object"
       properties:
@@ -4990,7 +4995,7 @@ components:
         ordered: {"type": "boolean", "nullable": true, "description": "The servers restart the child together with its siblings."}
         streak: {"type": "integer", "format": "int64", "nullable": true, "description": "Consecutive crashes before this epoch. The back-off continues from there."}
         failed_exits: {"type": "integer", "format": "int64", "nullable": true}
-        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/Artifact"}, "description": "The artifacts of the next spec. They are fetched while this one keeps running."}
+        fetch: {"type": "array", "items": {"$ref": "#/components/schemas/ArtifactSet"}, "description": "The artifacts of the next spec. They are fetched while this one keeps running."}
         fetch_index: {"type": "integer", "format": "int64", "nullable": true}
         keep: {"type": "array", "items": {"type": "string"}, "description": "Artifact directories that the child may return to."}
         stop_cause: {"type": "string", "enum": ["move", "idle", "drain", "placement", "release", "restart", "stop", "shutdown", null], "nullable": true, "description": "With DOWN: the process hands off its state first. With UP: the cause of the offered stop."}
@@ -5248,6 +5253,7 @@ components:
         channel: {"type": "boolean", "x-default": false, "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/Artifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
+        image: {"$ref": "#/components/schemas/Image"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "x-default": "permanent", "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
         success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Fatal signals that count as success.", "example": ["SIGTERM"]}
@@ -5826,6 +5832,19 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/Hook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    Image:
+      type: "object"
+      nullable: true
+      description: "A container image that has been flattened into one archive. It is the root directory of an isolated child."
+      example: {"blob": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+      required: ["blob"]
+      additionalProperties: false
+      properties:
+        blob: {"type": "string", "pattern": "^[0-9a-f]{64}$", "description": "The checksum of the uploaded archive. Required.", "example": "bfdeaeb08cffb6a36438bcd12dda25417e3cdd36f1e7e482a2849d539225288b"}
+        reference: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Where the image came from: its name in a registry, or the path of a layout or an archive."}
+        digest: {"type": "string", "pattern": "^sha256:[0-9a-f]{64}$", "nullable": true, "description": "The digest of the image's manifest."}
+        architecture: {"type": "string", "pattern": "^[a-z0-9_]{1,32}$", "nullable": true, "description": "The value of the label `arch` on the nodes that can run the image, such as `amd64`.", "example": "amd64"}
+        data_path: {"type": "string", "maxLength": 4095, "x-default": "/data", "description": "Where `BROOD_DATA_DIR` appears in the image."}
     InboxChange:
       type: "object"
       description: "The outcome of retrying or dropping messages."
@@ -6263,6 +6282,7 @@ components:
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
+        image: {"$ref": "#/components/schemas/StoredImage"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
         success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Fatal signals that count as success."}
@@ -7430,7 +7450,7 @@ components:
     StoredChildSpec:
       type: "object"
       description: "How to run a child. `name` is required, unless it is in the path."
-      required: ["name", "application", "groups", "meta", "service", "command", "cwd", "user", "user_of", "isolation", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
+      required: ["name", "application", "groups", "meta", "service", "command", "cwd", "user", "user_of", "isolation", "umask", "env", "env_files", "secrets", "ports", "local_ports", "expose", "may_call", "channel", "handoff_timeout_ms", "artifacts", "image", "restart", "success_exit_codes", "success_signals", "retries", "backoff", "restart_limit", "stop_signal", "stop_mode", "shutdown_ms", "stop_delay_ms", "stop_before", "ready", "health", "time_limit_ms", "keep_runs", "retain_ms", "schedule", "on_demand", "files", "saves", "placement", "partition", "may_run_twice", "limits", "logs", "directories", "process", "sandbox", "api", "hooks", "reload"]
       properties:
         name: {"type": "string", "description": "The child's name, unique in the cluster. Required."}
         application: {"type": "string", "nullable": true, "description": "The workloads of an application share their releases, secrets and restart strategy. A workload without one is its own application."}
@@ -7453,6 +7473,7 @@ components:
         channel: {"type": "boolean", "description": "Gives the child a socket for messages, in `BROOD_CHANNEL_FD` and at `BROOD_CHANNEL_SOCKET`. Each line is one JSON object."}
         handoff_timeout_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "description": "Enables hand-offs: the time for calls to finish in a planned stop, and then again for the response."}
         artifacts: {"type": "array", "maxItems": 16, "items": {"$ref": "#/components/schemas/StoredArtifact"}, "description": "Files that the node puts into `BROOD_ARTIFACTS` before the start."}
+        image: {"$ref": "#/components/schemas/StoredImage"}
         restart: {"type": "string", "enum": ["permanent", "transient", "temporary"], "description": "A `permanent` child is always restarted, and a `transient` child only after a failure. A `temporary` child is a job."}
         success_exit_codes: {"type": "array", "maxItems": 256, "items": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 255}, "description": "Successful exit codes besides 0."}
         success_signals: {"type": "array", "maxItems": 256, "items": {"type": "string"}, "description": "Fatal signals that count as success."}
@@ -7540,6 +7561,17 @@ components:
         after_start: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after the readiness check. A failure fails the start."}
         stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks before the stop signal, within `shutdown_ms`."}
         after_stop: {"type": "array", "maxItems": 32, "items": {"$ref": "#/components/schemas/StoredHook"}, "description": "Hooks after all processes have exited, even in a crash."}
+    StoredImage:
+      type: "object"
+      nullable: true
+      description: "A container image that has been flattened into one archive. It is the root directory of an isolated child."
+      required: ["blob", "reference", "digest", "architecture", "data_path"]
+      properties:
+        blob: {"type": "string", "description": "The checksum of the uploaded archive. Required."}
+        reference: {"type": "string", "maxLength": 1024, "nullable": true, "description": "Where the image came from: its name in a registry, or the path of a layout or an archive."}
+        digest: {"type": "string", "nullable": true, "description": "The digest of the image's manifest."}
+        architecture: {"type": "string", "nullable": true, "description": "The value of the label `arch` on the nodes that can run the image, such as `amd64`."}
+        data_path: {"type": "string", "maxLength": 4095, "description": "Where `BROOD_DATA_DIR` appears in the image."}
     StoredIsolation:
       type: "object"
       nullable: true

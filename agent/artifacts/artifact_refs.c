@@ -11,6 +11,18 @@
 #define LINGER_MS 60000
 #define NEVER UINT64_MAX
 
+/* The downloads of all directories of one spec, which run side by side. */
+struct artifact_fetch {
+    GQueue parts; /* the struct fetch_part that have not ended */
+    artifact_fetched *done;
+    void *data;
+};
+
+struct fetch_part {
+    struct artifact_fetch *fetch;
+    struct artifact_wait *wait;
+};
+
 struct need {
     struct artifact_refs *refs;
     char *name;
@@ -19,7 +31,7 @@ struct need {
     uint64_t due_ms; /* when to fetch; if `gone`, when to release the directories */
 
     uint64_t fetch_index; /* of its assignment */
-    struct artifact_wait *wait;
+    struct artifact_fetch *fetch;
     bool tried;
     char *error_text;  /* of the last attempt */
     uint64_t retry_ms; /* delay before the next attempt */
@@ -59,7 +71,7 @@ static void set_due(struct need *need, uint64_t due_ms)
 
 static void end_prefetch(struct need *need)
 {
-    g_clear_pointer(&need->wait, artifact_wait_cancel);
+    g_clear_pointer(&need->fetch, artifact_fetch_cancel);
     g_clear_pointer(&need->error_text, g_free);
     need->fetch_index = need->retry_ms = 0;
     need->tried = false;
@@ -80,17 +92,52 @@ static struct need *need_of(const struct artifact_refs *refs, const char *name)
     return g_hash_table_lookup(refs->children, name);
 }
 
-static struct artifact_wait *fetch(struct artifact_refs *refs, Brood__Artifact *const *artifacts,
-                                   size_t count, artifact_fetched *done, void *data)
+void artifact_fetch_cancel(struct artifact_fetch *fetch)
+{
+    for (struct fetch_part *part; (part = g_queue_pop_head(&fetch->parts)) != NULL; g_free(part))
+        artifact_wait_cancel(part->wait);
+    g_free(fetch);
+}
+
+/* The first error ends the fetch. */
+static void on_part_fetched(const GError *error, void *data)
+{
+    g_autofree struct fetch_part *part = data;
+    struct artifact_fetch *fetch = part->fetch;
+    g_queue_remove(&fetch->parts, part);
+    if (error == NULL && fetch->parts.length > 0) return;
+    struct artifact_fetch ended = *fetch;
+    artifact_fetch_cancel(fetch);
+    ended.done(error, ended.data);
+}
+
+static struct artifact_request *request_new(const struct artifact_refs *refs,
+                                            const Brood__ArtifactSet *set)
 {
     struct artifact_request *request = g_new0(struct artifact_request, 1);
     request->artifacts = g_ptr_array_new_with_free_func(message_free);
-    for (size_t i = 0; i < count; i++)
-        g_ptr_array_add(request->artifacts, message_copy(&artifacts[i]->base));
+    EACH_REPEATED (const Brood__Artifact, artifact, set, artifacts)
+        g_ptr_array_add(request->artifacts, message_copy(&artifact->base));
     g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", refs->options.node);
     request->blob_urls = session_urls(refs->options.session, path);
     request->credentials.tls = refs->options.tls;
-    return artifact_cache_fetch(refs->cache, request, done, data);
+    return request;
+}
+
+static struct artifact_fetch *fetch_begin(struct artifact_refs *refs,
+                                          Brood__ArtifactSet *const *sets, size_t count,
+                                          artifact_fetched *done, void *data)
+{
+    struct artifact_fetch *fetch = g_new(struct artifact_fetch, 1);
+    *fetch = (struct artifact_fetch){G_QUEUE_INIT, done, data};
+    for (size_t i = 0; i < count; i++) {
+        struct fetch_part *part = g_new(struct fetch_part, 1);
+        part->fetch = fetch;
+        part->wait =
+            artifact_cache_fetch(refs->cache, request_new(refs, sets[i]), on_part_fetched, part);
+        g_queue_push_tail(&fetch->parts, part);
+    }
+    return fetch;
 }
 
 static void on_prefetched(const GError *error, void *data)
@@ -98,7 +145,7 @@ static void on_prefetched(const GError *error, void *data)
     struct need *need = data;
     const char *error_text = error != NULL ? error->message : NULL;
     bool changed = !need->tried || g_strcmp0(error_text, need->error_text) != 0;
-    need->wait = NULL;
+    need->fetch = NULL;
     need->tried = true;
     string_set(&need->error_text, error_text);
     need->retry_ms = CLAMP(2 * need->retry_ms, RETRY_FIRST_MS, RETRY_LAST_MS);
@@ -112,7 +159,8 @@ static void prefetch(struct need *need)
         manager_assignment(need->refs->options.manager, need->name);
     set_due(need, NEVER);
     if (assignment != NULL && assignment->n_fetch > 0)
-        need->wait = fetch(need->refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
+        need->fetch =
+            fetch_begin(need->refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
 }
 
 static void on_timer(void *data)
@@ -159,10 +207,11 @@ static void record_folders(struct need *need, const Brood__Assignment *assignmen
     /* An assignment to stop has the new spec already, while the process still uses the old files.
      */
     if (assignment->want == BROOD__ASSIGNMENT__WANT__UP) g_hash_table_remove_all(need->folders);
-    if (spec->n_artifacts > 0)
-        g_hash_table_add(need->folders, artifacts_folder(spec->artifacts, spec->n_artifacts));
-    if (assignment->n_fetch > 0)
-        g_hash_table_add(need->folders, artifacts_folder(assignment->fetch, assignment->n_fetch));
+    g_auto(GStrv) folders = spec_folders(spec);
+    for (char **folder = folders; *folder != NULL; folder++)
+        g_hash_table_add(need->folders, g_strdup(*folder));
+    EACH_REPEATED (const Brood__ArtifactSet, set, assignment, fetch)
+        g_hash_table_add(need->folders, artifacts_folder(set->artifacts, set->n_artifacts));
     EACH_REPEATED (const char, folder, assignment, keep)
         g_hash_table_add(need->folders, g_strdup(folder));
     if (g_hash_table_size(need->folders) < before) artifact_cache_trim(need->refs->cache);
@@ -179,8 +228,8 @@ void artifact_refs_update(struct artifact_refs *refs, const char *name)
         set_due(need, clock_boot_ms() + LINGER_MS);
         return;
     }
-    if (need == NULL &&
-        assignment->spec->n_artifacts + assignment->n_fetch + assignment->n_keep == 0)
+    if (need == NULL && !spec_has_downloads(assignment->spec) &&
+        assignment->n_fetch + assignment->n_keep == 0)
         return;
     if (need == NULL) need = need_add(refs, name);
     record_folders(need, assignment);
@@ -197,13 +246,17 @@ void artifact_refs_evict(struct artifact_refs *refs)
     artifact_cache_evict(refs->cache);
 }
 
-struct artifact_wait *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
-                                          artifact_fetched *done, void *data)
+struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
+                                           artifact_fetched *done, void *data)
 {
     artifact_refs_update(refs, spec->name);
-    g_autofree char *folder = artifacts_folder(spec->artifacts, spec->n_artifacts);
-    if (folder == NULL || artifact_cache_has(refs->cache, folder)) return NULL;
-    return fetch(refs, spec->artifacts, spec->n_artifacts, done, data);
+    g_auto(GStrv) folders = spec_folders(spec);
+    bool has_all = true;
+    for (char **folder = folders; has_all && *folder != NULL; folder++)
+        has_all = artifact_cache_has(refs->cache, *folder);
+    if (has_all) return NULL;
+    g_autoptr(GPtrArray) sets = spec_artifact_sets(spec);
+    return fetch_begin(refs, (Brood__ArtifactSet **)sets->pdata, sets->len, done, data);
 }
 
 void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *status)

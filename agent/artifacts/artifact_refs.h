@@ -31,10 +31,12 @@ void artifact_refs_close(struct artifact_refs *refs);
 void artifact_refs_update(struct artifact_refs *refs, const char *name);
 /* Removes all directories that no child needs. */
 void artifact_refs_evict(struct artifact_refs *refs);
-/* Call before a start. Returns NULL if the child's artifacts are installed, otherwise the result of
- * artifact_cache_fetch. */
-struct artifact_wait *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
-                                          artifact_fetched *done, void *data);
+/* Call before a start. Returns NULL if the child's image and artifacts are installed. Otherwise
+ * installs them, and calls `done` in a later loop iteration, after which the result is invalid. */
+struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
+                                           artifact_fetched *done, void *data);
+/* `done` is not called. */
+void artifact_fetch_cancel(struct artifact_fetch *fetch);
 /* Adds the result of the child's prefetch to `status`, which borrows it. */
 void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *status);
 

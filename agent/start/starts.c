@@ -18,9 +18,9 @@ struct start {
     uint32_t incarnation;
     enum start_state state;
     union {
-        struct artifact_wait *artifacts; /* in START_AWAITS_ARTIFACTS */
-        struct account_lookup *user;     /* in START_AWAITS_USER */
-        struct owner_change *owner;      /* in START_AWAITS_OWNER */
+        struct artifact_fetch *artifacts; /* in START_AWAITS_ARTIFACTS */
+        struct account_lookup *user;      /* in START_AWAITS_USER */
+        struct owner_change *owner;       /* in START_AWAITS_OWNER */
     } job;
     struct account *account; /* in START_AWAITS_FILES, and from START_AWAITS_ADMISSION on */
     uint64_t report_ms;      /* while it is in starts->unreported; otherwise 0 */
@@ -596,7 +596,7 @@ bool starts_cancel(struct starts *starts, const char *name)
     if (start == NULL) return false;
     if (starts->options.warden->is_lost) return true; /* its job may have ended already */
     switch (start->state) {
-    case START_AWAITS_ARTIFACTS: artifact_wait_cancel(start->job.artifacts); break;
+    case START_AWAITS_ARTIFACTS: artifact_fetch_cancel(start->job.artifacts); break;
     case START_AWAITS_USER: account_lookup_cancel(start->job.user); break;
     case START_AWAITS_FILES: saves_cancel_prepare(starts->options.saves, name); break;
     case START_AWAITS_OWNER: owner_change_cancel(start->job.owner); break;

@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/server_settings.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/isolation.h"
@@ -105,9 +106,8 @@ static void add_artifacts(Brood__Assignment *assignment, const struct child_reco
     if (child->prefetch == NULL || spec_is_job(child->prefetch->outgoing)) return;
     message_autofree Brood__ChildSpec *next = spec_unpack(child->spec);
     parameters_bind_artifacts(next, PARAMETERS_OF(child->rare));
-    assignment->fetch = g_steal_pointer(&next->artifacts);
-    assignment->n_fetch = next->n_artifacts;
-    next->n_artifacts = 0;
+    g_autoptr(GPtrArray) sets = spec_artifact_sets(next);
+    assignment->fetch = (Brood__ArtifactSet **)g_ptr_array_steal(sets, &assignment->n_fetch);
     MESSAGE_SET(assignment, fetch_index, child->prefetch->index);
 }
 

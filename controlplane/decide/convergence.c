@@ -3,6 +3,7 @@
 
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
 #include "raft_fsm/store/era.h"
@@ -37,7 +38,7 @@ static int64_t specified_ms(const struct child_record *child, enum drift differe
                hooks_ms(hooks.after_stop, hooks.n_after_stop) +
                (spec->shutdown_ms < 0 ? UNLIMITED : spec->shutdown_ms);
     default:
-        return (spec->n_artifacts > 0 ? CONVERGENCE_UNSPECIFIED_MS : 0) +
+        return (spec_has_downloads(spec) ? CONVERGENCE_UNSPECIFIED_MS : 0) +
                spec_ready_timeout_ms(spec) + ready.stable_ms + handoff_ms +
                hooks_ms(hooks.before_start, hooks.n_before_start) +
                hooks_ms(hooks.after_start, hooks.n_after_start);

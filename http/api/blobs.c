@@ -74,6 +74,7 @@ static bool names_blob(const struct child_record *child, const struct spec *stor
         return stored->rare->blobs != NULL &&
                g_strv_contains((const char *const *)stored->rare->blobs, sum);
     message_autofree Brood__ChildSpec *spec = spec_unpack(stored);
+    if (spec->image != NULL && g_str_equal(spec->image->blob, sum)) return true;
     EACH_REPEATED (const Brood__Artifact, artifact, spec, artifacts)
         if (g_strcmp0(parameters_blob(spec, artifact, PARAMETERS_OF(child->rare)), sum) == 0)
             return true;

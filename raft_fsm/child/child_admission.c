@@ -117,18 +117,26 @@ bool check_application_name(const struct state *state, const char *name, const c
                      name);
 }
 
+/* `sum` may be NULL. */
+static bool check_blob_exists(const struct state *state, const Brood__ChildSpec *spec,
+                              const char *sum, const char *field, struct fault *fault)
+{
+    if (sum == NULL || state_blob(state, sum) != NULL) return true;
+    fault_set(fault, FAULT_NOT_FOUND, field, "'%s' refers to blob %.64s, which was not found",
+              spec->name, sum);
+    return fault_advise(fault, ADVICE_PUSH_ARTIFACT, NULL, NULL);
+}
+
 bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
                        struct fault *fault)
 {
     for (size_t i = 0; i < spec->n_artifacts; i++) {
         const char *sum = parameters_blob(spec, spec->artifacts[i], PARAMETERS_NONE);
-        if (sum == NULL || state_blob(state, sum) != NULL) continue;
         g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
-        fault_set(fault, FAULT_NOT_FOUND, field != NULL ? field : own,
-                  "'%s' refers to blob %.64s, which was not found", spec->name, sum);
-        return fault_advise(fault, ADVICE_PUSH_ARTIFACT, NULL, NULL);
+        if (!check_blob_exists(state, spec, sum, field ?: own, fault)) return false;
     }
-    return true;
+    return spec->image == NULL ||
+           check_blob_exists(state, spec, spec->image->blob, field ?: "/image/blob", fault);
 }
 
 bool check_stays_in_application(const struct state *state, const char *name,

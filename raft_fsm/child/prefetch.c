@@ -11,9 +11,14 @@
 #include "raft_fsm/store/state_internal.h"
 #include <string.h>
 
-static char *folder_of(const Brood__ChildSpec *spec)
+/* Whether `after` needs a directory that `before` has not brought to the node. */
+static bool needs_other_folder(const Brood__ChildSpec *before, const Brood__ChildSpec *after)
 {
-    return artifacts_folder(spec->artifacts, spec->n_artifacts);
+    g_auto(GStrv) has = spec_folders(before);
+    g_auto(GStrv) needs = spec_folders(after);
+    for (char **folder = needs; *folder != NULL; folder++)
+        if (!g_strv_contains((const char *const *)has, *folder)) return true;
+    return false;
 }
 
 void prefetch_review(struct state *state, struct child_record *next, const struct child_record *old,
@@ -27,12 +32,10 @@ void prefetch_review(struct state *state, struct child_record *next, const struc
         child_settle(state, next);
         return;
     }
-    if (old->prefetch == NULL && (old->pid == 0 || old->want_down || after->n_artifacts == 0))
+    if (old->prefetch == NULL && (old->pid == 0 || old->want_down || !spec_has_downloads(after)))
         return;
     if (node_is_too_old(state_node(state, old->node), next->spec->level)) return; /* it leaves */
-    g_autofree char *has = folder_of(before);
-    g_autofree char *needs = folder_of(after);
-    child_set_prefetch(next, needs != NULL && g_strcmp0(has, needs) != 0 ? &prefetch : NULL);
+    child_set_prefetch(next, needs_other_folder(before, after) ? &prefetch : NULL);
     /* In case it is rolled back to the running spec. */
     next->has_run = next->has_run || next->pid != 0;
     child_settle(state, next);
@@ -102,14 +105,15 @@ void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before
 {
     bool ran_well = next->has_run && next->failure == BROOD__CHILD_STATUS__FAILURE__NONE &&
                     (next->node == NULL || next->ready);
-    if (!ran_well || before->n_artifacts == 0) return;
+    if (!ran_well || !spec_has_downloads(before)) return;
     message_autofree Brood__ChildSpec *bound = message_copy(&before->base);
     parameters_bind_artifacts(bound, PARAMETERS_OF(next->rare));
-    g_autofree char *folder = folder_of(bound);
-    char *kept[LIMIT_KEPT_FOLDERS] = {folder};
-    size_t count = 1;
+    g_auto(GStrv) folders = spec_folders(bound);
+    char *kept[LIMIT_KEPT_FOLDERS];
+    size_t count = g_strv_length(folders);
+    memcpy(kept, folders, count * sizeof kept[0]);
     for (size_t i = 0; i < next->rare->n_kept_folders && count < LIMIT_KEPT_FOLDERS; i++)
-        if (strcmp(next->rare->kept_folders[i], folder) != 0)
+        if (!g_strv_contains((const char *const *)folders, next->rare->kept_folders[i]))
             kept[count++] = next->rare->kept_folders[i];
     STRINGS_SET(next->rare, kept_folders, kept, count);
 }

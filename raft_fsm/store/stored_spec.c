@@ -1,6 +1,7 @@
 /* stored_spec.c — a spec as the state holds it: packed and shared between records, with copies of
  * the fields that decisions read. */
 #include "lib/base/compare.h"
+#include "lib/base/each.h"
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
@@ -43,12 +44,15 @@ static void spec_copy_secrets(struct spec_rare *rare, const Brood__ChildSpec *me
 
 static void spec_copy_blobs(struct spec_rare *rare, const Brood__ChildSpec *message)
 {
-    for (size_t i = 0, count = 0; i < message->n_artifacts; i++) {
-        const char *sum = parameters_blob(message, message->artifacts[i], PARAMETERS_NONE);
-        if (sum == NULL) continue;
-        if (rare->blobs == NULL) rare->blobs = g_new0(char *, message->n_artifacts + 1);
-        rare->blobs[count++] = g_strdup(sum);
+    g_autoptr(GPtrArray) sums = g_ptr_array_new();
+    if (message->image != NULL) g_ptr_array_add(sums, message->image->blob);
+    EACH_REPEATED (const Brood__Artifact, artifact, message, artifacts) {
+        const char *sum = parameters_blob(message, artifact, PARAMETERS_NONE);
+        if (sum != NULL) g_ptr_array_add(sums, (char *)sum);
     }
+    if (sums->len == 0) return;
+    g_ptr_array_add(sums, NULL);
+    rare->blobs = g_strdupv((char **)sums->pdata);
 }
 
 static const struct spec_rare *rare_new(const Brood__ChildSpec *message)

@@ -34,7 +34,7 @@ def lines_in_readme():
 LIMITS = {
     routes: 161,
     commands: 129,
-    spec_fields: 52,
+    spec_fields: 53,
     glossary_terms: 48,
     lines_in_readme: 170,
 }

@@ -1,5 +1,6 @@
 #include "lib/model/spec/artifact.h"
 #include "lib/base/hex.h"
+#include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/parameters.h"
 #include <glib.h>
@@ -149,6 +150,9 @@ static bool check_target(Brood__Artifact *const *artifacts, size_t index,
 
 bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
 {
+    struct json_path image = json_path_key(at, "image");
+    if (spec->image != NULL && !check_sum(spec->image->blob, json_path_key(&image, "blob"), fault))
+        return false;
     struct json_path list = json_path_key(at, "artifacts");
     for (size_t i = 0; i < spec->n_artifacts; i++) {
         struct json_path item = json_path_index(&list, i);
@@ -205,6 +209,55 @@ char *artifacts_folder(Brood__Artifact *const *artifacts, size_t count)
     char *folder = g_compute_checksum_for_string(G_CHECKSUM_SHA256, text->str, -1);
     folder[FOLDER_DIGITS] = '\0';
     return folder;
+}
+
+/* To a node, an image is an ordinary archive. The result borrows from `image`. */
+static Brood__Artifact artifact_of_image(const Brood__Image *image)
+{
+    Brood__Artifact artifact = BROOD__ARTIFACT__INIT;
+    artifact.blob = image->blob;
+    MESSAGE_SET(&artifact, unpack, true);
+    return artifact;
+}
+
+char *image_folder(const Brood__ChildSpec *spec)
+{
+    if (spec->image == NULL) return NULL;
+    Brood__Artifact archive = artifact_of_image(spec->image);
+    return artifacts_folder((Brood__Artifact *[]){&archive}, 1);
+}
+
+bool spec_has_downloads(const Brood__ChildSpec *spec)
+{
+    return spec->image != NULL || spec->n_artifacts > 0;
+}
+
+static void add_set(GPtrArray *sets, Brood__Artifact **artifacts, size_t count)
+{
+    Brood__ArtifactSet set = BROOD__ARTIFACT_SET__INIT;
+    set.artifacts = artifacts;
+    set.n_artifacts = count;
+    g_ptr_array_add(sets, message_copy(&set.base));
+}
+
+GPtrArray *spec_artifact_sets(const Brood__ChildSpec *spec)
+{
+    GPtrArray *sets = g_ptr_array_new_with_free_func(message_free);
+    if (spec->image != NULL) {
+        Brood__Artifact archive = artifact_of_image(spec->image);
+        add_set(sets, (Brood__Artifact *[]){&archive}, 1);
+    }
+    if (spec->n_artifacts > 0) add_set(sets, spec->artifacts, spec->n_artifacts);
+    return sets;
+}
+
+char **spec_folders(const Brood__ChildSpec *spec)
+{
+    char **folders = g_new0(char *, 3);
+    size_t count = 0;
+    if (spec->image != NULL) folders[count++] = image_folder(spec);
+    folders[count] = artifacts_folder(spec->artifacts, spec->n_artifacts);
+    return folders;
 }
 
 bool artifact_link_stays_inside(const char *target, unsigned depth)

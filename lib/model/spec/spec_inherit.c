@@ -44,6 +44,7 @@ static Brood__ChildSpec *environment_of(const Brood__ChildSpec *source)
     spec.application = source->application;
     spec.user = source->user;
     spec.isolation = source->isolation;
+    spec.image = source->image;
     spec.cwd = source->cwd;
     spec.umask = source->umask;
     spec.sandbox = source->sandbox;
