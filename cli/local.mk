@@ -54,6 +54,7 @@ cli_libcli_a_SOURCES = \
 	cli/commands/inboxes.c \
 	cli/commands/states.c \
 	cli/commands/workers.c cli/commands/workers.h \
+	cli/manifest/local_blobs.c cli/manifest/local_blobs.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_include.c cli/manifest/manifest_include.h \
@@ -72,6 +73,7 @@ cli_libcli_a_SOURCES = \
 	cli/output/release_text.c cli/output/release_text.h \
 	cli/output/show.c cli/output/show.h \
 	cli/output/supervisor_text.c cli/output/supervisor_text.h \
+	cli/output/progress.c cli/output/progress.h \
 	cli/output/table.c cli/output/table.h \
 	cli/output/terminal_filter.c cli/output/terminal_filter.h \
 	cli/output/usage_text.c cli/output/usage_text.h \

@@ -1940,6 +1940,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
+        - {"name": "pending_blobs", "in": "query", "description": "Only with `dry_run`: checksums, separated by commas, of blobs that count as pushed. A client can thus check a release before it uploads anything", "schema": {"type": "string", "pattern": "^([0-9a-f]{64}(,[0-9a-f]{64})*)?$"}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
         - {"$ref": "#/components/parameters/update_max_parallel"}
         - {"$ref": "#/components/parameters/update_deadline_ms"}

@@ -1,28 +1,19 @@
 /* artifact: files that the servers keep for the nodes. */
 #include "cli/command.h"
+#include "cli/manifest/local_blobs.h"
 #include "cli/output/show.h"
-#include "lib/client/client.h"
 #include "lib/client/summed_file.h"
-#include "lib/model/limits.h"
 #include <fcntl.h>
 #include <stdio.h>
 
-/* First tries without the content, because the cluster may already have the file. */
 static int push(struct api *api, const char *name, struct summed_file *file)
 {
-    static const char *const headers[] = {"Content-Type: application/octet-stream", NULL};
-    g_autofree char *path = api_path("/v1/blobs/", summed_file_sum(file), "");
-    /* The leader verifies its copy, or receives the file and then stores it elsewhere. */
-    struct api_request request = {
-        .method = "PUT", .path = path, .headers = headers, .wait_ms = 2 * LIMIT_FETCH_MS};
     g_auto(api_response) response = {0};
-    bool was_there = api_send(api, &request, &response);
-    if (response.exit_code == EXIT_NOT_FOUND) {
-        request.file = &(struct client_file){summed_file_descriptor(file), summed_file_size(file)};
-        api_send(api, &request, &response);
-    }
-    if (response.exit_code != EXIT_DONE) return api_fail(&response);
-    fprintf(stderr, "%s: %s\n", name, was_there ? "already stored in the cluster" : "pushed");
+    bool was_stored = false;
+    int exit_code = local_blob_push_file(api, summed_file_sum(file), name,
+                                         summed_file_descriptor(file), &response, &was_stored);
+    if (exit_code != EXIT_DONE) return exit_code;
+    if (was_stored) fprintf(stderr, "%s: already stored in the cluster\n", name);
     if (global_options.output == OUTPUT_JSON) show_json_text(response.body);
     else puts(summed_file_sum(file));
     return EXIT_DONE;

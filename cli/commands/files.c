@@ -289,7 +289,7 @@ static int run_put(const struct invocation *call)
             EXIT_USAGE, "'%s' is not a regular file; to upload a directory, archive it with tar",
             path);
     if (status.st_size == 0) return command_fail(EXIT_USAGE, "'%s' is empty", path);
-    const struct client_file file = {descriptor, (uint64_t)status.st_size};
+    const struct client_file file = {.descriptor = descriptor, .size = (uint64_t)status.st_size};
     return replace(call->api, call->arguments[0], &(struct source){.file = &file});
 }
 

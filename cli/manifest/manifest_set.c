@@ -82,6 +82,7 @@ void manifest_set_clear(struct manifest_set *set)
     g_clear_pointer(&set->manifests, cJSON_Delete);
     g_clear_pointer(&set->files, g_ptr_array_unref);
     g_clear_pointer(&set->ignored, g_ptr_array_unref);
+    g_clear_pointer(&set->blobs, local_blobs_free);
 }
 
 /* ---------------------------------------------------------------- errors */
@@ -263,7 +264,8 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
                                  .files = g_ptr_array_new_with_free_func(g_free),
-                                 .ignored = g_ptr_array_new_with_free_func(g_free)};
+                                 .ignored = g_ptr_array_new_with_free_func(g_free),
+                                 .blobs = local_blobs_new()};
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
@@ -290,10 +292,12 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
 
 /* ---------------------------------------------------------------- posting */
 
-static char *apply_path(bool dry_run, const char *plan_id)
+static char *apply_path(const struct manifest_set *set, bool dry_run, const char *plan_id)
 {
     GString *path = g_string_new(NULL);
     g_string_printf(path, "/v1/apply?dry_run=%s", dry_run ? "true" : "false");
+    g_autofree char *sums = dry_run ? local_blobs_sums(set->blobs) : NULL;
+    if (sums != NULL) g_string_append_printf(path, "&pending_blobs=%s", sums);
     if (options.force) g_string_append(path, "&force");
     if (options.rollback) g_string_append(path, "&on_failure=rollback");
     JSON_EACH (field, json_member(options.of_release, "update")) {
@@ -371,19 +375,28 @@ static void warn_of_ignored(GPtrArray *ignored)
     g_ptr_array_set_size(ignored, 0);
 }
 
+/* Asks for the plan first, if the release could remove too much or needs an upload. */
+static int rehearse(const struct manifest_set *set, struct api *api, bool dry_run,
+                    const char *plan_id)
+{
+    const cJSON *pruning = find_blind_prune(set);
+    g_autofree char *uploads = dry_run ? NULL : local_blobs_sums(set->blobs);
+    if (pruning == NULL && uploads == NULL) return EXIT_DONE;
+    g_autofree char *path = apply_path(set, true, plan_id);
+    g_auto(apply_report) preview = {0};
+    int exit_code = post(set, api, path, !dry_run, &preview);
+    if (exit_code != EXIT_DONE || pruning == NULL) return exit_code;
+    return check_pruning(set, pruning, preview.message);
+}
+
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,
                       const char *plan_id, apply_report *report)
 {
-    const cJSON *pruning = find_blind_prune(set);
-    if (pruning != NULL) {
-        g_autofree char *path = apply_path(true, plan_id);
-        g_auto(apply_report) preview = {0};
-        int exit_code = post(set, api, path, !dry_run, &preview);
-        if (exit_code == EXIT_DONE) exit_code = check_pruning(set, pruning, preview.message);
-        if (exit_code != EXIT_DONE) return exit_code;
-    }
-    g_autofree char *path = apply_path(dry_run, plan_id);
-    int exit_code = post(set, api, path, !dry_run, report);
+    int exit_code = rehearse(set, api, dry_run, plan_id);
+    if (exit_code == EXIT_DONE && !dry_run) exit_code = local_blobs_push(set->blobs, api);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path = apply_path(set, dry_run, plan_id);
+    exit_code = post(set, api, path, !dry_run, report);
     if (exit_code == EXIT_DONE && plan_count(report->message, "delete") > 0)
         warn_of_ignored(set->ignored);
     return exit_code;

@@ -4,6 +4,7 @@
 #define BROOD_CLI_MANIFEST_MANIFEST_SET_H
 
 #include "cli/api.h"
+#include "cli/manifest/local_blobs.h"
 #include "cli/options/options.h"
 #include "cli/secret_input.h"
 
@@ -16,9 +17,10 @@ void manifest_set_add_files(char *const *paths);
 bool manifest_set_is_given(void);
 
 struct manifest_set {
-    cJSON *manifests;   /* an array */
-    GPtrArray *files;   /* see manifests_read */
-    GPtrArray *ignored; /* see manifest_search */
+    cJSON *manifests;          /* an array */
+    GPtrArray *files;          /* see manifests_read */
+    GPtrArray *ignored;        /* see manifest_search */
+    struct local_blobs *blobs; /* what the manifests need from this machine */
     /* It may be only a part of an application: files were named, and there is no --prune. */
     bool may_be_partial;
 };
@@ -40,7 +42,8 @@ typedef struct {
 void apply_report_clear(apply_report *report);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(apply_report, apply_report_clear)
 
-/* Posts the manifests as one release, and returns the exit code. On success, `*report` is the
+/* Posts the manifests as one release, and returns the exit code. Unless it is a dry run, first
+ * pushes the local blobs, if the servers would accept the release. On success, `*report` is the
  * response; the caller clears it. `plan_id` is NULL, or that of an earlier report, which must still
  * hold. */
 int manifest_set_post(const struct manifest_set *set, struct api *api, bool dry_run,

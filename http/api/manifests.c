@@ -13,6 +13,7 @@
 #include "lib/model/json/json_tree.h"
 #include "lib/model/limits.h"
 #include "lib/model/manifest/manifest_rollout.h"
+#include "lib/model/spec/artifact.h"
 
 #include <string.h>
 
@@ -138,6 +139,20 @@ static bool read_policy(struct request *request, Brood__UpdatePolicy **update)
                             fault.detail);
 }
 
+/* `*sums` is for g_strfreev. Returns false after responding with a problem. */
+static bool read_pending_blobs(struct request *request, char ***sums)
+{
+    const char *list = request_parameter(request, "pending_blobs");
+    *sums = g_strsplit(list ?: "", ",", -1);
+    if (list != NULL && !request->dry_run)
+        return response_problem(request, FAULT_INVALID, "/pending_blobs",
+                                "query parameter 'pending_blobs' requires 'dry_run'");
+    struct fault fault;
+    for (char **sum = *sums; *sum != NULL; sum++)
+        if (!sha256_check(*sum, "/pending_blobs", &fault)) return response_fault(request, &fault);
+    return true;
+}
+
 /* Loading a zone reads and parses a file, so each one is checked once. */
 static bool check_time_zones(const struct manifest *manifest, struct fault *fault)
 {
@@ -213,6 +228,10 @@ void manifests_apply(struct request *request)
     apply.update = update;
     if (request->method == HTTP_PUT && !request_condition(request, &apply.condition)) return;
     if (!read_parameters(request, &apply)) return;
+    g_auto(GStrv) pending_blobs = NULL;
+    if (!read_pending_blobs(request, &pending_blobs)) return;
+    apply.pending_blobs = pending_blobs;
+    apply.n_pending_blobs = g_strv_length(pending_blobs);
     if (!read_manifest(request, &manifest)) return;
     if (request->dry_run)
         request_set_data(request, find_uncompared(&manifest, auth_is_preview(request)),

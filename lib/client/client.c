@@ -44,11 +44,11 @@ struct client_call {
     uint64_t begun_ms;
     struct client_request request; /* callbacks and limits; its pointers to text are not used */
     GByteArray *body;
-    int file;           /* of request.file */
-    off_t file_offset;  /* how much of it was sent */
-    unsigned status;    /* 0 until a final one has come */
-    bool sent;          /* the request may have left this machine */
-    bool is_connecting; /* counted in client->connecting */
+    struct client_file file; /* a copy of request.file */
+    off_t file_offset;       /* how much of it was sent */
+    unsigned status;         /* 0 until a final one has come */
+    bool sent;               /* the request may have left this machine */
+    bool is_connecting;      /* counted in client->connecting */
     bool repeatable;
     int fd;            /* of its connection; -1: none is chosen yet */
     bool found_dead;   /* the chosen connection was closed; retry on another one */
@@ -327,10 +327,12 @@ static size_t on_body_part(char *bytes, size_t one, size_t count, void *data)
 static size_t read_file_part(char *bytes, size_t one, size_t count, void *data)
 {
     struct client_call *call = data;
-    ssize_t size = pread(call->file, bytes, one * count, call->file_offset);
+    ssize_t size = pread(call->file.descriptor, bytes, one * count, call->file_offset);
     if (size <= 0)
         return CURL_READFUNC_ABORT; /* the file has shrunk: libcurl never reads beyond its size */
     call->file_offset += size;
+    if (call->file.on_sent != NULL)
+        call->file.on_sent(call->file.data, (uint64_t)call->file_offset);
     return (size_t)size;
 }
 
@@ -685,7 +687,7 @@ static void call_set_method(struct client_call *call, const struct client_reques
     if (head) {
         curl_easy_setopt(call->easy, CURLOPT_NOBODY, 1L);
     } else if (request->file != NULL) {
-        call->file = request->file->descriptor;
+        call->file = *request->file;
         curl_easy_setopt(call->easy, CURLOPT_UPLOAD, 1L);
         curl_easy_setopt(call->easy, CURLOPT_INFILESIZE_LARGE, (curl_off_t)request->file->size);
         curl_easy_setopt(call->easy, CURLOPT_READFUNCTION, read_file_part);

@@ -73,6 +73,8 @@ struct client_response {
 struct client_file {
     int descriptor; /* stays the caller's */
     uint64_t size;
+    void (*on_sent)(void *data, uint64_t bytes); /* with the total so far; may be NULL */
+    void *data;
 };
 
 struct client_request {

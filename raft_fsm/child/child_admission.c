@@ -117,26 +117,35 @@ bool check_application_name(const struct state *state, const char *name, const c
                      name);
 }
 
-/* `sum` may be NULL. */
-static bool check_blob_exists(const struct state *state, const Brood__ChildSpec *spec,
-                              const char *sum, const char *field, struct fault *fault)
+/* `sum` and `release` may be NULL. */
+static bool is_blob_missing(const struct state *state, const char *sum,
+                            const Brood__ApplyManifest *release)
 {
-    if (sum == NULL || state_blob(state, sum) != NULL) return true;
+    if (sum == NULL || state_blob(state, sum) != NULL) return false;
+    for (size_t i = 0; release != NULL && i < release->n_pending_blobs; i++)
+        if (strcmp(release->pending_blobs[i], sum) == 0) return false;
+    return true;
+}
+
+static bool refuse_blob(const Brood__ChildSpec *spec, const char *sum, const char *field,
+                        struct fault *fault)
+{
     fault_set(fault, FAULT_NOT_FOUND, field, "'%s' refers to blob %.64s, which was not found",
               spec->name, sum);
     return fault_advise(fault, ADVICE_PUSH_ARTIFACT, NULL, NULL);
 }
 
-bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
-                       struct fault *fault)
+bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec,
+                       const Brood__ApplyManifest *release, const char *field, struct fault *fault)
 {
     for (size_t i = 0; i < spec->n_artifacts; i++) {
         const char *sum = parameters_blob(spec, spec->artifacts[i], PARAMETERS_NONE);
         g_autofree char *own = g_strdup_printf("/artifacts/%zu/blob", i);
-        if (!check_blob_exists(state, spec, sum, field ?: own, fault)) return false;
+        if (is_blob_missing(state, sum, release))
+            return refuse_blob(spec, sum, field ?: own, fault);
     }
-    return spec->image == NULL ||
-           check_blob_exists(state, spec, spec->image->blob, field ?: "/image/blob", fault);
+    if (spec->image == NULL || !is_blob_missing(state, spec->image->blob, release)) return true;
+    return refuse_blob(spec, spec->image->blob, field ?: "/image/blob", fault);
 }
 
 bool check_stays_in_application(const struct state *state, const char *name,

@@ -33,9 +33,10 @@ bool check_stays_in_application(const struct state *state, const char *name,
                                 const char *application, const char *field, struct fault *fault);
 /* Refuses a replica or a surge replica, unless it is being removed. Accepts NULL. */
 bool check_not_managed(const struct child_record *child, const char *field, struct fault *fault);
-/* Checks that every blob in the spec exists. The fault names `field`, or the artifact if NULL. */
-bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec, const char *field,
-                       struct fault *fault);
+/* Checks that every blob in the spec exists, or is among the pending ones of `release`, which may
+ * be NULL. The fault names `field`, or the artifact if NULL. */
+bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec,
+                       const Brood__ApplyManifest *release, const char *field, struct fault *fault);
 /* Whether a child or service may be created with this name. Does not check existing children. */
 bool check_name_free(const struct state *state, const char *name, const char *field,
                      struct fault *fault);

@@ -92,7 +92,8 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
         return false;
     if (!check_not_managed(state_child(state, spec->name), "/children", fault)) return false;
     if (!may_take(checking, spec->name, spec)) return false;
-    if (!checking->result->is_preview && !check_blobs_exist(state, spec, "/children", fault))
+    if (!checking->result->is_preview &&
+        !check_blobs_exist(state, spec, checking->command, "/children", fault))
         return false;
     int32_t count = count_of(checking, spec->name);
     if (!removed_data_check(state, spec, count, "/children", fault)) return false;
@@ -825,6 +826,11 @@ static void put_supervisor(struct state *state, const Brood__ApplyManifest *comm
 void apply_apply_manifest(struct state *state, const Brood__ApplyManifest *command,
                           struct apply_result *result)
 {
+    if (command->n_pending_blobs > 0) {
+        fault_set(&result->fault, FAULT_INVALID, "/pending_blobs",
+                  "'pending_blobs' is only for a dry run");
+        return;
+    }
     if (!check_apply_manifest(state, command, result)) return;
     g_autoptr(GTree) users = secrets_users_to_release(state, result->secrets);
     secrets_store(state, result->secrets, command->children, command->n_children, true);

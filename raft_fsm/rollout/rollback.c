@@ -125,7 +125,7 @@ static bool check_target(const struct state *state, const struct change *change,
     message_autofree Brood__ChildSpec *spec = spec_unpack(revision_spec(change->to));
     if (!removed_data_check(state, spec, change->to->count, "", fault)) return false;
     if (!host_claims_check(state, &spec, 1, "", fault)) return false;
-    return check_blobs_exist(state, spec, "", fault);
+    return check_blobs_exist(state, spec, NULL, "", fault);
 }
 
 /* A finished job can be deleted without a release, and another application can then use its name.
