@@ -108,17 +108,37 @@ static bool unpack(const struct install *install, const Brood__Artifact *artifac
     return await_unpacker(install, pid, output, error);
 }
 
+/* Creates and opens the directory that `target` is in. An archive may have put a link to anywhere
+ * on that path, so none is followed. Returns -1 with an error. */
+static int open_folder_of(const char *root, const char *target, GError **error)
+{
+    const int flags = O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+    g_auto(GStrv) names = g_strsplit(target, "/", -1);
+    int folder = open(root, flags);
+    if (folder < 0) fail_errno(error, "open", root);
+    for (char **name = names; folder >= 0 && name[1] != NULL; name++) {
+        autoclose int parent = folder;
+        bool exists = mkdirat(parent, *name, 0755) == 0 || errno == EEXIST;
+        folder = exists ? openat(parent, *name, flags) : -1;
+        if (folder < 0 && errno == ENOTDIR)
+            error_set(error, ERROR_INVALID,
+                      "cannot create '%s', because an archive has a link or a file at '%s'", target,
+                      *name);
+        else if (folder < 0) fail_errno(error, "create the directory of", target);
+    }
+    return folder;
+}
+
 static bool place_file(const struct install *install, const Brood__Artifact *artifact,
                        const char *file, GError **error)
 {
     if (artifact->unpack) return true;
     g_autofree char *target = artifact_target(artifact);
-    g_autofree char *path = g_build_filename(install->root, target, NULL);
-    g_autofree char *folder = g_path_get_dirname(path);
-    if (g_mkdir_with_parents(folder, 0755) != 0)
-        return fail_errno(error, "create the directory of", target);
+    g_autofree char *name = g_path_get_basename(target);
+    autoclose int folder = open_folder_of(install->root, target, error);
+    if (folder < 0) return false;
     if (chmod(file, 0755) != 0) return fail_errno(error, "set the mode of", target);
-    if (rename(file, path) != 0) return fail_errno(error, "create", target);
+    if (renameat(AT_FDCWD, file, folder, name) != 0) return fail_errno(error, "create", target);
     return true;
 }
 
@@ -143,7 +163,7 @@ static bool make_folder(const char *path, mode_t mode, GError **error)
     return true;
 }
 
-/* The agent writes below the root only after the links there have been checked. The second
+/* The agent writes below the root only after it has taken the files back. The second
  * tree_sanitize sets the modes of the directories that place_file has created. */
 static bool fill(const struct install *install, GError **error)
 {

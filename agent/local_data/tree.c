@@ -3,7 +3,6 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/autoclose.h"
-#include "lib/model/spec/artifact.h"
 #include <fcntl.h>
 #include <ftw.h>
 #include <string.h>
@@ -45,15 +44,11 @@ static int refuse(const char *path, const char *why)
 
 static int sanitize_one(const char *path, const struct stat *status, int kind, struct FTW *place)
 {
+    (void)place;
     if (kind == FTW_DNR || kind == FTW_NS) return refuse(path, "cannot be read");
     if (status->st_uid != geteuid() && lchown(path, geteuid(), getegid()) != 0)
         return failed("change the owner of", path);
-    if (kind == FTW_SL) {
-        g_autofree char *target = g_file_read_link(path, walking.error);
-        if (target == NULL) return 1;
-        if (artifact_link_stays_inside(target, (unsigned)place->level - 1)) return 0;
-        return refuse(path, "is a link that points outside the artifact directory");
-    }
+    if (kind == FTW_SL) return 0;
     if (kind != FTW_DP && !S_ISREG(status->st_mode)) return refuse(path, "is a special file");
     mode_t mode = kind == FTW_DP || (status->st_mode & 0111) != 0 ? 0755 : 0644;
     if ((status->st_mode & 07777) == mode) return 0;

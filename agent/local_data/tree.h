@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 /* Makes the output of brood-unpack safe to use: every file is given to the agent's user, with mode
- * 0755 or 0644. Fails with ERROR_INVALID for a special file or a link that points outside `root`.
- */
+ * 0755 or 0644. Fails with ERROR_INVALID for a special file. Symbolic links may still point
+ * anywhere, so the agent must never follow one below `root`. */
 bool tree_sanitize(const char *root, GError **error);
 /* Syncs all files and directories to disk. */
 bool tree_sync(const char *root, GError **error);

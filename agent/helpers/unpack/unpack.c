@@ -142,16 +142,30 @@ static struct archive *open_archive(void)
     return in;
 }
 
+static bool is_zip(void)
+{
+    struct archive *in = open_archive();
+    struct archive_entry *entry;
+    archive_read_next_header(in, &entry); /* the second reading reports any error */
+    bool has_format = (archive_format(in) & ARCHIVE_FORMAT_BASE_MASK) == ARCHIVE_FORMAT_ZIP;
+    archive_read_free(in);
+    if (lseek(STDIN_FILENO, 0, SEEK_SET) != 0) fail(1, "cannot read the archive again");
+    return has_format;
+}
+
 int main(int argc, char **argv)
 {
     if (argc > 3 && strcmp(argv[1], "--filter") == 0) filter_run(argc - 2, argv + 2);
     struct stat archive;
     if (argc != 3 || fstat(STDIN_FILENO, &archive) != 0 || !S_ISREG(archive.st_mode))
         fail(2, "usage: brood-unpack DIRECTORY RESERVE_BYTES < ARCHIVE\n");
-    setlocale(LC_CTYPE, "C.UTF-8"); /* of names */
-    tzset();                        /* zip has local times */
+    locale_t unicode = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
+    tzset(); /* zip has local times */
     umask(022);
     confine_to_directory();
+    /* The names in a zip file are text, which libarchive converts. Those in a tar file are bytes,
+     * and it would normalize them in any locale but C. */
+    if (is_zip()) uselocale(unicode);
 
     struct unpacking unpacking = {
         .in = open_archive(),

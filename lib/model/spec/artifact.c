@@ -259,18 +259,3 @@ char **spec_folders(const Brood__ChildSpec *spec)
     folders[count] = artifacts_folder(spec->artifacts, spec->n_artifacts);
     return folders;
 }
-
-bool artifact_link_stays_inside(const char *target, unsigned depth)
-{
-    if (target[0] == '/') return false;
-    g_auto(GStrv) parts = g_strsplit(target, "/", -1);
-    for (char **part = parts; *part != NULL; part++) {
-        if (strcmp(*part, "..") == 0) {
-            if (depth == 0) return false;
-            depth -= 1;
-        } else if (!g_str_has_prefix(".", *part)) {
-            depth = 0; /* this name may be a link to the root */
-        }
-    }
-    return true;
-}

@@ -43,8 +43,4 @@ GPtrArray *spec_artifact_sets(const Brood__ChildSpec *spec);
 /* The names of those directories, for g_strfreev. */
 char **spec_folders(const Brood__ChildSpec *spec);
 
-/* Whether a symbolic link that is `depth` directories below a root points to a location below that
- * root, provided that all other links there do. */
-bool artifact_link_stays_inside(const char *target, unsigned depth);
-
 #endif

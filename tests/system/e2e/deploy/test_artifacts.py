@@ -128,6 +128,31 @@ def restart_with(cluster, names, *flags):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
+def test_links_may_lead_anywhere_and_the_agent_follows_none(cluster):
+    origin, outside = Origin(), pathlib.Path(cluster.directory, "elsewhere")
+    outside.mkdir(mode=0o700)
+    (outside / "file").write_text("untouched")
+    (outside / "file").chmod(0o600)
+    decomposed = "cafe\u0301"
+    targets = {"out": str(outside), "file": f"{outside}/file", "up": "../..", "to": decomposed}
+    links = [(name, tarfile.SYMTYPE, target) for name, target in targets.items()]
+    first = origin.offer(tar(("run", program(1)), (decomposed, b"x"), *links), unpack=True)
+    folder = folder_of(cluster.put(spec_of(first, origin.offer(b"new", to="file"))))
+    assert os.readlink(folder / "out") == str(outside) and os.readlink(folder / "up") == "../.."
+    assert (folder / "file").read_text() == "new", "a file replaces the link"
+    assert (folder / decomposed).exists() and (folder / "to").exists(), "names are bytes"
+    for later, words in (
+        (origin.offer(b"x", to="out/new"), "has a link or a file at 'out'"),
+        (origin.offer(b"x", to="out/below/new"), "has a link or a file at 'out'"),
+        (origin.offer(tar(("out/new", b"x")), unpack=True), "symlink"),
+        (origin.offer(tar(("new", b"x")), unpack=True, to="out"), "symlink"),
+    ):
+        assert words in cluster.put(spec_of(first, later), status=409)["child"]["reason"]
+    assert [(path.name, path.read_text()) for path in outside.iterdir()] == [("file", "untouched")]
+    assert [path.stat().st_mode & 0o777 for path in (outside, outside / "file")] == [0o700, 0o600]
+
+
+@pytest.mark.cluster(servers=1, agents=1)
 def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
     origin, zipped = Origin(), io.BytesIO()
     with zipfile.ZipFile(zipped, "w", zipfile.ZIP_DEFLATED) as archive:
@@ -181,12 +206,6 @@ def test_artifacts_are_unpacked_and_bad_ones_stop_nothing(cluster):
         (packed(("a/../../up", b"x")), "'a/../../up' points outside the target"),
         (packed((f"{outside}/file", b"x")), "points outside the target"),
         (packed(("hard", tarfile.LNKTYPE, "../0")), "'../0' points outside the target"),
-        (packed(("link", tarfile.SYMTYPE, str(outside))), "'./link' is a link that points outside"),
-        (packed(("a/link", tarfile.SYMTYPE, "../..")), "is a link that points outside"),
-        (
-            packed(("here", tarfile.SYMTYPE, "."), ("up", tarfile.SYMTYPE, "here/..")),
-            "'./up' is a link that points outside",
-        ),
         (packed(("link", tarfile.SYMTYPE, str(outside)), ("link/file", b"x")), "symlink"),
         (packed(("/".join(["n" * 200] * 11), b"x")), "is too long"),
         (packed(("pipe", tarfile.FIFOTYPE, "")), "not a regular file"),
