@@ -59,6 +59,10 @@ cli_libcli_a_SOURCES = \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_include.c cli/manifest/manifest_include.h \
 	cli/manifest/manifest_search.c cli/manifest/manifest_search.h \
+	cli/manifest/manifest_source.c cli/manifest/manifest_source.h \
+	cli/manifest/source_archive.c cli/manifest/source_archive.h \
+	cli/manifest/source_tree.c cli/manifest/source_tree.h \
+	cli/manifest/ignore_rules.c cli/manifest/ignore_rules.h \
 	cli/manifest/plan_text.c cli/manifest/plan_text.h \
 	cli/notify/delivery.c cli/notify/delivery.h \
 	cli/notify/notification.c cli/notify/notification.h \

@@ -113,6 +113,8 @@ def object_schema(fields, also_required=()):
         schema |= collection(field, value_schema(field))
         if field.name == "secrets":
             schema |= {"type": ["object", "array"], "items": {"type": "string"}}
+        if field.name == "command":
+            schema |= {"type": ["array", "string"]}
         properties[field.name] = schema if field.name in required else or_null(schema)
         if field.units:
             properties[field.readable_name] = readable_schema(field)
@@ -142,5 +144,9 @@ def generate(schema):
             "list": {"type": "array", "items": {"$ref": "#"}},
             **AMOUNTS,
         },
+    }
+    document["definitions"]["spec"]["properties"]["source"] = {
+        "description": "A local directory to upload and run in, relative to the manifest.",
+        "type": ["string", "number", "null"],
     }
     return json.dumps(document, indent=2) + "\n"

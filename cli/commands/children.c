@@ -561,7 +561,7 @@ static const struct action remove_action = {"remove", "removal requested", GOAL_
 static int read_names(struct api *api, target_list *targets)
 {
     manifest_set_autoclear struct manifest_set set = {0};
-    int exit_code = manifest_set_read(&set, SECRET_VALUES_NONE);
+    int exit_code = manifest_set_read_names(&set);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autoptr(cJSON) body = manifest_set_body(&set);
     struct manifest manifest;

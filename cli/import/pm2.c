@@ -162,8 +162,6 @@ static void convert_environment(struct draft *child, const cJSON *app, int insta
     JSON_EACH (item, given)
         map_set(env, item->string, as_text(import, item));
     if (get(import, app, "port") != NULL) map_set(env, "PORT", get(import, app, "port"));
-    if (text_matches(list_text(json_member(child->spec, "command"), 0), "python[^/]*$"))
-        map_set(env, "PYTHONUNBUFFERED", "1");
     const char *counted = json_string(app, "increment_var");
     if (counted != NULL) {
         double first = text_integer(json_string(env, counted), 10);

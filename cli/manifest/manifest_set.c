@@ -3,6 +3,7 @@
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/manifest_include.h"
 #include "cli/manifest/manifest_search.h"
+#include "cli/manifest/manifest_source.h"
 #include "cli/manifest/plan_text.h"
 #include "cli/options/field_options.h"
 #include "cli/output/show.h"
@@ -260,12 +261,13 @@ static bool lists_only_files(void)
     return true;
 }
 
-int manifest_set_read(struct manifest_set *set, enum secret_values values)
+/* Takes ownership of `blobs`. If that is NULL, no local blob is made. */
+static int read_set(struct manifest_set *set, enum secret_values values, struct local_blobs *blobs)
 {
     *set = (struct manifest_set){.manifests = cJSON_CreateArray(),
                                  .files = g_ptr_array_new_with_free_func(g_free),
                                  .ignored = g_ptr_array_new_with_free_func(g_free),
-                                 .blobs = local_blobs_new()};
+                                 .blobs = blobs};
     g_autoptr(GError) error = NULL;
     if (options.files == NULL)
         return command_fail(EXIT_USAGE, "no manifest given; use -f FILE|DIR");
@@ -274,10 +276,11 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
     g_autoptr(GArray) diagnostics = diagnostics_new();
     int exit_code = fill_in(set, diagnostics);
     if (exit_code != EXIT_DONE) return exit_code;
-    JSON_EACH (manifest, set->manifests) {
+    JSON_EACH (manifest, set->manifests)
         manifest_include_files(manifest, set->files, diagnostics);
+    manifests_pack_sources(set->manifests, set->files, options.var_files, set->blobs, diagnostics);
+    JSON_EACH (manifest, set->manifests)
         reader_convert(manifest, &reader_manifest, diagnostics);
-    }
     if (!read_secrets(set, diagnostics->len > 0 ? SECRET_VALUES_NONE : values, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     bool is_joined = manifests_join(set->manifests, &error);
@@ -288,6 +291,16 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
     g_autoptr(cJSON) body = manifest_set_body(set);
     if (diagnostics_find_thoroughly(diagnostics, body, check_body, NULL)) return EXIT_DONE;
     return refuse_here(set, diagnostics);
+}
+
+int manifest_set_read(struct manifest_set *set, enum secret_values values)
+{
+    return read_set(set, values, local_blobs_new());
+}
+
+int manifest_set_read_names(struct manifest_set *set)
+{
+    return read_set(set, SECRET_VALUES_NONE, NULL);
 }
 
 /* ---------------------------------------------------------------- posting */

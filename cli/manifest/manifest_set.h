@@ -30,6 +30,8 @@ void manifest_set_clear(struct manifest_set *set);
 /* Reads the files, fills in variables, adds what the options say, and validates the result as a
  * server would. Needs no cluster. Returns the exit code; the caller clears `set` in any case. */
 int manifest_set_read(struct manifest_set *set, enum secret_values values);
+/* The same without the secrets and the local blobs. Such a set cannot be posted. */
+int manifest_set_read_names(struct manifest_set *set);
 
 /* The body for POST /v1/apply, for cJSON_Delete. */
 cJSON *manifest_set_body(const struct manifest_set *set);

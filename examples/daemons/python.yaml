@@ -1,7 +1,6 @@
 # A Python service, such as server.py beside this file. See docs/guides/recipes.md.
 name: python
 command: [/usr/bin/python3, server.py]  # or the python3 of a virtual environment, which needs no activation
-env: {PYTHONUNBUFFERED: "1"}  # otherwise output is logged late, and is lost after a kill
 user: www-data
 cwd: /srv/app
 sandbox: {no_new_privileges: true, private_tmp: true, read_only: [/]}

@@ -78,7 +78,8 @@ bool private_tmp_make(struct exec_context *context, struct start_failure *failur
 /* Removes them with their content. The caller must not have them mounted. */
 void private_tmp_remove(const struct exec_context *context);
 
-/* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts. */
+/* sandbox.c. Each moves the calling process, and does nothing if the spec asks for no mounts,
+ * except that sandbox_make protects the artifacts from a child that has the agent's user. */
 bool sandbox_make(struct exec_context *context, struct start_failure *failure);
 bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure);
 bool sandbox_leave(const struct exec_context *context, struct start_failure *failure);

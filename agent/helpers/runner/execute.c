@@ -224,6 +224,19 @@ static void withhold_home(struct exec_context *context)
         g_hash_table_replace(context->variables, g_strdup("HOME"), g_strdup("/"));
 }
 
+/* Nor must it find them in place of the system's programs. */
+static void withhold_artifacts(struct exec_context *context)
+{
+    const char *artifacts = g_hash_table_lookup(context->variables, "BROOD_ARTIFACTS");
+    const char *path = g_hash_table_lookup(context->variables, "PATH");
+    EACH_REPEATED (const Brood__StringEntry, variable, context->spec, env)
+        if (g_str_equal(variable->key, "PATH")) return;
+    if (artifacts == NULL || path == NULL) return;
+    g_autofree char *first = g_strconcat(artifacts, "/bin:", NULL);
+    if (g_str_has_prefix(path, first))
+        g_hash_table_replace(context->variables, g_strdup("PATH"), g_strdup(path + strlen(first)));
+}
+
 static void use_sandbox_paths(struct exec_context *context)
 {
     const Brood__SandboxRequest *sandbox = context->request->sandbox;
@@ -287,7 +300,10 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_FD");
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_SOCKET");
     }
-    if (privileges_of(context, hook) != BROOD__PRIVILEGES__USER) withhold_home(context);
+    if (privileges_of(context, hook) != BROOD__PRIVILEGES__USER) {
+withhold_home(context);
+withhold_artifacts(context);
+}
     g_auto(GStrv) variables = list_variables(context->variables);
     g_autofree char *directory = working_directory(context, hook, variables);
     spec.cwd = directory;

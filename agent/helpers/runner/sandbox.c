@@ -15,6 +15,7 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 /* If a path has two of these, the later one wins. */
@@ -64,6 +65,28 @@ static bool unshare_user(void)
     if (!kernel_file_write(AT_FDCWD, "/proc/self/setgroups", "deny")) return false;
     if (!kernel_file_write(AT_FDCWD, "/proc/self/uid_map", user)) return false;
     return kernel_file_write(AT_FDCWD, "/proc/self/gid_map", group);
+}
+
+/* A container or a security module may refuse any step, and there is no way back from some. */
+static bool may_mount(void)
+{
+    pid_t pid = fork();
+    if (pid == 0) {
+        if (geteuid() != 0 && !unshare_user()) _exit(EXIT_FAILURE);
+        if (unshare(CLONE_NEWNS) != 0) _exit(EXIT_FAILURE);
+        if (mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) != 0) _exit(EXIT_FAILURE);
+        _exit(mount_tree_copy(mount_open_exactly("/dev/null"), MOUNT_ATTR_RDONLY) < 0);
+    }
+    int status = -1;
+    return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+/* Where children get no users of their own, as in `brood dev`, they own the artifacts. One that
+ * writes to its working directory would share the file with all others, and fail in production. */
+static bool could_write_artifacts(const struct exec_context *context)
+{
+    return context->spec->user == NULL && !context->request->has_uid &&
+           artifacts_are_cwd(context->spec);
 }
 
 bool sandbox_join(const struct exec_context *context, pid_t runner, struct start_failure *failure)
@@ -193,6 +216,10 @@ static bool add_all(struct plan *plan)
     static const char *const of_kernel[] = {"/dev", "/proc", "/sys"};
     const struct exec_context *context = plan->context;
     const Brood__Sandbox *sandbox = spec_sandbox(context->spec);
+    if (could_write_artifacts(context) && !sandbox->private_tmp) {
+        if (!add(plan, variable(plan, "BROOD_ARTIFACTS"), READ_ONLY)) return false;
+    }
+    if (!has_mounts(context)) return true;
     bool good = add(plan, variable(plan, "BROOD_DATA_DIR"), OWN);
     for (size_t i = 0; good && i < sandbox->n_read_only; i++) {
         good = add(plan, sandbox->read_only[i], READ_ONLY);
@@ -272,7 +299,7 @@ static bool mount_all(struct exec_context *context, struct start_failure *failur
 
 bool sandbox_make(struct exec_context *context, struct start_failure *failure)
 {
-    if (!has_mounts(context)) return true;
+    if (!has_mounts(context) && !(could_write_artifacts(context) && may_mount())) return true;
     bool is_isolated = spec_is_isolated(context->spec);
     if (spec_sandbox(context->spec)->private_tmp && !is_isolated) {
         if (!private_tmp_make(context, failure)) return false;

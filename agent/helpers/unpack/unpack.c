@@ -11,6 +11,7 @@
 #include "agent/helpers/unpack/filter.h"
 #include "lib/base/files/disk_space.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/unpack_rules.h"
 #include <archive.h>
 #include <archive_entry.h>
 #include <errno.h>
@@ -26,10 +27,6 @@
 #include <unistd.h>
 
 #define BLOCK_BYTES 65536
-/* The agent prepends its cache's path, and could not remove a path longer than PATH_MAX. */
-#define PATH_BYTES_MAX (PATH_MAX / 2)
-/* The size charged for each path component, because directories and empty files use space too. */
-#define NAME_BYTES 256
 
 struct unpacking {
     struct archive *in, *out;
@@ -83,11 +80,11 @@ static const char *place(struct unpacking *unpacking, const char *name, char pat
     unsigned depth = 0;
     for (const char *at = path; *at != '\0'; at++)
         depth += *at == '/';
-    if (size > PATH_BYTES_MAX || depth > LIMIT_UNPACK_DEPTH)
+    if (size > UNPACK_PATH_BYTES || depth > LIMIT_UNPACK_DEPTH)
         fail(1, "the path '%.100s' is too long", name);
     if (name[0] == '/' || strstr(path, "/../") != NULL)
         fail(1, "path '%.100s' points outside the target directory", name);
-    count_bytes(unpacking, depth * NAME_BYTES);
+    count_bytes(unpacking, depth * UNPACK_NAME_BYTES);
     path[size - 1] = '\0';
     return path;
 }
@@ -122,6 +119,7 @@ static void unpack_entry(struct unpacking *unpacking, struct archive_entry *entr
         fail(1, "'%.100s' is not a regular file, directory or link", path);
     archive_entry_set_perm(
         entry, type == AE_IFDIR || (archive_entry_perm(entry) & 0111) != 0 ? 0755 : 0644);
+    if (archive_entry_mtime(entry) == UNPACK_PRESENT_TIME) archive_entry_unset_mtime(entry);
     uint64_t size = (uint64_t)archive_entry_size(entry);
     count_bytes(unpacking, size);
     expect_capacity(unpacking, size);
@@ -172,8 +170,7 @@ int main(int argc, char **argv)
         .out = archive_write_disk_new(),
         .folder = argv[1],
         .reserve_bytes = strtoull(argv[2], NULL, 10),
-        .bytes_max = MIN((uint64_t)archive.st_size * LIMIT_UNPACK_RATIO + LIMIT_UNPACK_SLACK_BYTES,
-                         LIMIT_UNPACK_BYTES),
+        .bytes_max = unpack_bytes_max((uint64_t)archive.st_size),
     };
     archive_write_disk_set_options(unpacking.out, ARCHIVE_EXTRACT_TIME |
                                                       ARCHIVE_EXTRACT_SECURE_SYMLINKS |

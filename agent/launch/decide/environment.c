@@ -4,6 +4,7 @@
 #include "lib/base/utc.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/manifest/replica.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/expansion.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/isolation.h"
@@ -66,13 +67,14 @@ static bool is_only_exposed(const Brood__ChildSpec *spec)
     return spec->expose != NULL;
 }
 
-/* `last` is a further directory, or NULL. */
-static void add_path(GPtrArray *variables, const char *last)
+/* The `bin` of `artifacts` comes first, and the directory `last` at the end. Both may be NULL. */
+static void add_path(GPtrArray *variables, const char *artifacts, const char *last)
 {
+    g_autofree char *first = artifacts != NULL ? g_strconcat(artifacts, "/bin:", NULL) : g_strdup("");
     g_auto(GStrv) usual = g_strsplit(PATH, ":", -1);
     if (last == NULL || g_strv_contains((const char *const *)usual, last))
-        add(variables, "PATH=" PATH);
-    else add(variables, "PATH=" PATH ":%s", last);
+        add(variables, "PATH=%s" PATH, first);
+    else add(variables, "PATH=%s" PATH ":%s", first, last);
 }
 
 /* The directory comes after any that the spec names. */
@@ -136,11 +138,13 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
         g_autofree char *name = expansion_port_name(facts->ports[i]->key);
         add(variables, "%s=%u", name, facts->ports[i]->value);
     }
-    guint given = variables->len;
-    add_path(variables, spec->api != NULL ? facts->program_dir : NULL);
     EACH_INDEXED (const Brood__PortEntry, port, facts->port_count, facts->ports[port_index])
         if (expose_has_port(spec, port->key)) add(variables, "PORT=%u", port->value);
+    guint given = variables->len;
+    add_path(variables, artifacts_are_cwd(spec) ? facts->artifacts : NULL,
+             spec->api != NULL ? facts->program_dir : NULL);
     add(variables, "LANG=C.UTF-8"); /* many programs assume ASCII otherwise */
+    add(variables, "PYTHONUNBUFFERED=1"); /* or print() is logged late, and lost after a signal */
     add(variables, "HOME=%s",
         facts->key == NULL && facts->home != NULL ? facts->home : facts->data_dir);
     add(variables, "LOGNAME=%s", facts->user);
@@ -177,9 +181,12 @@ char *environment_directory(const Brood__ChildSpec *spec, char *const *variables
 
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)
 {
-    size_t count = g_strv_length((char **)variables);
+    /* Every user can read a command line. */
+    g_auto(GStrv) public = g_strdupv((char **)variables);
+    if (secrets_find(spec, "PORT") != NULL) public = g_environ_unsetenv(public, "PORT");
+    size_t count = g_strv_length(public);
     char **arguments = g_new0(char *, spec->n_command + 1);
     for (size_t i = 0; i < spec->n_command; i++)
-        arguments[i] = expansion_apply(spec->command[i], variables, count);
+        arguments[i] = expansion_apply(spec->command[i], public, count);
     return arguments;
 }

@@ -28,24 +28,26 @@ static bool is_transient(int error_number)
 
 /* Names the place that was searched, because users expect the directory in which they ran `brood`.
  */
-static struct start_failure from_missing(const char *command, const char *cwd)
+static struct start_failure from_missing(const char *command, const Brood__ChildSpec *spec)
 {
+    const char *cwd = spec->cwd;
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     if (strchr(command, '/') == NULL)
         return start_failure_of(bad, false, "command '%s' not found in PATH", command);
     if (command[0] == '/' || command[0] == '$')
         return start_failure_of(bad, false, "command '%s' not found", command);
     return start_failure_of(bad, false,
-                            "command '%.200s' not found in the working directory '%.150s': set cwd "
-                            "(--cwd), or use an absolute path",
-                            command, cwd != NULL ? cwd : "/");
+                            "command '%.200s' not found in the working directory '%.150s': %s",
+                            command, cwd != NULL ? cwd : "/",
+                            spec->n_artifacts > 0 ? "check the path, and that .broodignore does not list it"
+                                                  : "upload it with 'source: .' in a manifest, or set cwd (--cwd)");
 }
 
-static struct start_failure from_exec(const char *command, const char *cwd, int error_number)
+static struct start_failure from_exec(const char *command, const Brood__ChildSpec *spec, int error_number)
 {
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     switch (error_number) {
-    case ENOENT: return from_missing(command, cwd);
+    case ENOENT: return from_missing(command, spec);
     case EACCES:
         return start_failure_of(bad, false,
                                 "cannot execute command '%s': permission denied (the file is not "
@@ -145,7 +147,7 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
                 g_strconcat("not found", hint_at_sandbox(spec, spec->command[0]), NULL);
             return start_failure_of_missing(spec, text);
         }
-        return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec->cwd, error_number);
+        return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec, error_number);
     case WARDEN_STEP_USER:
         if (spec->user == NULL)
             return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,

@@ -1,5 +1,6 @@
 #include "agent/users/decide/user_report.h"
 #include "lib/base/each.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
@@ -50,9 +51,39 @@ static void name_user(char **text, bool always, const char *user, const Brood__C
     g_ptr_array_add(texts, *text);
 }
 
+/* Whether the text says that a file is missing which the command names by a relative path. */
+static bool misses_own_file(const char *text, const Brood__ChildSpec *spec)
+{
+    if (spec->cwd != NULL || spec_has_downloads(spec) || !sandbox_mentions_missing_file(text))
+        return false;
+    for (size_t i = 1; i < spec->n_command; i++) {
+        const char *word = spec->command[i] + (g_str_has_prefix(spec->command[i], "./") ? 2 : 0);
+        if (*word != '/' && strchr(word, '.') != NULL && strstr(text, word) != NULL) return true;
+    }
+    return false;
+}
+
+/* Names the remedy for two mistakes about the program's own directory. */
+static void explain_directory(char **text, const Brood__ChildSpec *spec, GPtrArray *texts)
+{
+    if (*text == NULL) return;
+    const char *advice = NULL;
+    if (misses_own_file(*text, spec))
+        advice = "to upload the program's directory, write 'source: .' in its manifest";
+    else if (artifacts_are_cwd(spec) && !spec_is_isolated(spec) &&
+             (strcasestr(*text, "read-only file") != NULL || strcasestr(*text, "permission denied") != NULL))
+        advice = "the working directory is read-only: write to $BROOD_DATA_DIR";
+    if (advice == NULL) return;
+    *text = g_strdup_printf("%s (%s)", *text, advice);
+    g_ptr_array_add(texts, *text);
+}
+
 void user_report_fill(Brood__ChildStatus *report, const Brood__ChildSpec *spec,
                       const char *own_user, bool is_dynamic, GPtrArray *texts)
 {
+    if (report->failure == BROOD__CHILD_STATUS__FAILURE__CRASH)
+        explain_directory(&report->reason, spec, texts);
+    if (report->last_exit != NULL) explain_directory(&report->last_failure, spec, texts);
     const char *user = report->user;
     if (user == NULL) return;
     if (spec->user != NULL || strcmp(user, own_user) == 0) report->user = NULL;

@@ -4,6 +4,7 @@
 #include "lib/model/json/json_internal.h"
 #include "lib/model/json/json_tree.h"
 #include "lib/model/nearest.h"
+#include "lib/model/spec/command_text.h"
 #include "lib/model/spec/expose.h"
 #include <glib.h>
 #include <math.h>
@@ -266,16 +267,9 @@ static bool decode_map(const ProtobufCFieldDescriptor *field, const cJSON *objec
     return true;
 }
 
-/* A command is often written as one string, as for a shell. */
 static bool refuse_string(const char *text, const struct json_path *path, struct fault *fault)
 {
-    static const char of_shells[] = "|&;<>()$`*?~'\"\\#\n";
-    bool for_shell = strpbrk(text, of_shells) != NULL;
-    g_auto(GStrv) words = g_strsplit_set(for_shell ? "/bin/sh -c" : text, " ", -1);
-    g_autoptr(cJSON) list = cJSON_CreateArray();
-    for (char **word = words; *word != NULL; word++)
-        if (**word != '\0') cJSON_AddItemToArray(list, cJSON_CreateString(*word));
-    if (for_shell) cJSON_AddItemToArray(list, cJSON_CreateString(text));
+    g_autoptr(cJSON) list = cJSON_CreateStringArray(&text, 1);
     g_autofree char *written = cJSON_PrintUnformatted(list);
     return json_path_refuse(path, fault, "must be an array, not a string: write %s", written);
 }
@@ -284,8 +278,15 @@ static bool decode_repeated(const ProtobufCFieldDescriptor *field, const cJSON *
                             const struct json_path *path, ProtobufCMessage *message,
                             struct fault *fault)
 {
-    if (cJSON_IsString(array) && field->type == PROTOBUF_C_TYPE_STRING)
-        return refuse_string(array->valuestring, path, fault);
+    g_autoptr(cJSON) list = NULL;
+    if (cJSON_IsString(array) && field->type == PROTOBUF_C_TYPE_STRING) {
+        if (strcmp(field->name, "command") != 0)
+            return refuse_string(array->valuestring, path, fault);
+        g_auto(GStrv) words = command_text_parse(array->valuestring);
+        if (words == NULL)
+            return json_path_refuse(path, fault, "the command is empty, or a quote is not closed");
+        array = list = cJSON_CreateStringArray((const char *const *)words, (int)g_strv_length(words));
+    }
     if (!cJSON_IsArray(array)) return refuse_kind(path, fault, "an array", array);
     size_t capacity = (size_t)cJSON_GetArraySize(array);
     if (capacity == 0) return true;

@@ -173,9 +173,6 @@ static const char *advice_for_undefined(const char *name)
 {
     if (g_str_has_prefix(name, "BROOD_"))
         return "brood does not set it for this field; write $${ for a literal ${";
-    if (strcmp(name, "PORT") == 0)
-        return "for the port of 'expose: true', write ${BROOD_PORT_HTTP}; otherwise declare it "
-               "under 'vars'";
     if (strstr(name, ":-") != NULL)
         return "write ${NAME} and declare its default as 'vars: {NAME: DEFAULT}', or "
                "write $${ instead of ${ to leave it for a shell to expand";
@@ -192,6 +189,13 @@ static bool refuse_unfilled(const struct filling *filling, const char *name,
                             advice_for_undefined(name), hint);
 }
 
+/* Whether the agent fills in the reference at `open`. A manifest may declare a PORT of its own. */
+static bool is_for_agent(const struct filling *filling, const char *open)
+{
+    if (expansion_port_size(open) > 0) return json_member(filling->vars, "PORT") == NULL;
+    return expansion_reference_size(open) > 0;
+}
+
 static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
                         const struct json_path *at)
 {
@@ -201,7 +205,7 @@ static bool fill_string(struct filling *filling, cJSON *string, bool in_spec,
         bool escaped = open > rest && open[-1] == '$';
         g_string_append_len(filled, rest, open - rest - escaped);
         rest = open + 2;
-        if (escaped || (in_spec && expansion_reference_size(open) > 0)) {
+        if (escaped || (in_spec && is_for_agent(filling, open))) {
             g_string_append(filled, "${");
             continue;
         }

@@ -168,6 +168,11 @@ bool artifacts_hold_path(const Brood__ChildSpec *spec, const char *path)
     return spec->n_artifacts > 0 && is_at_or_below(path, VARIABLE);
 }
 
+bool artifacts_are_cwd(const Brood__ChildSpec *spec)
+{
+    return spec->cwd != NULL && artifacts_hold_path(spec, spec->cwd);
+}
+
 const char *artifact_sum(const Brood__Artifact *artifact)
 {
     if (artifact->blob != NULL) return artifact->blob;

@@ -21,6 +21,8 @@ bool sha256_check(const char *text, const char *field, struct fault *fault);
 bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
 /* Whether the spec has artifacts, and `path` is ${BROOD_ARTIFACTS} or below it. */
 bool artifacts_hold_path(const Brood__ChildSpec *spec, const char *path);
+/* Whether the working directory is such a path. */
+bool artifacts_are_cwd(const Brood__ChildSpec *spec);
 
 /* The checksum that the download of a URL or a blob must have; borrowed. */
 const char *artifact_sum(const Brood__Artifact *artifact);

@@ -51,6 +51,19 @@ size_t expansion_reference_size(const char *text)
     return text[end] == '}' ? end + 1 : 0;
 }
 
+size_t expansion_port_size(const char *text)
+{
+    if (strncmp(text, "${PORT}", 7) == 0) return 7;
+    if (strncmp(text, "$PORT", 5) != 0) return 0;
+    return g_ascii_isalnum(text[5]) || text[5] == '_' ? 0 : 5;
+}
+
+/* In a script, $PORT may be a variable of its own, and its interpreter sees the environment. */
+static bool may_be_script(const char *text)
+{
+    return strpbrk(text, " \t\n") != NULL;
+}
+
 typedef bool string_visitor(char **text, enum expansion expansion, const struct json_path *at,
                             void *data);
 
@@ -127,10 +140,33 @@ static bool is_defined(const struct checking *checking, const char *name, enum e
     return false;
 }
 
+static bool may_have_port(const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (const Brood__StringEntry, variable, spec, env)
+        if (strcmp(variable->key, "PORT") == 0) return true;
+    return spec->expose != NULL || spec->n_env_files > 0 ||
+           (spec->process != NULL && spec->process->expand_variables);
+}
+
+/* Whether the program would get a literal "$PORT" in place of a number. */
+static bool lacks_port(const Brood__ChildSpec *spec, const char *text)
+{
+    if (may_be_script(text)) return false;
+    for (const char *at = text; (at = strchr(at, '$')) != NULL; at++)
+        if (expansion_port_size(at) > 0) return !may_have_port(spec);
+    return false;
+}
+
 static bool check_string(char **text, enum expansion expansion, const struct json_path *at,
                          void *data)
 {
     const struct checking *checking = data;
+    bool expands_port =
+        expansion == EXPANDS_ALL || expansion == EXPANDS_CHECK || expansion == EXPANDS_HOOK;
+    if (expands_port && lacks_port(checking->spec, *text))
+        return json_path_refuse(at, checking->fault,
+                                "undefined variable $PORT: add 'expose: true', or use "
+                                "${BROOD_PORT_LABEL} for an entry of 'ports'");
     for (const char *open = *text; (open = strstr(open, "${")) != NULL; open += 2) {
         if (expansion == EXPANDS_NOTHING)
             return json_path_refuse(at, checking->fault, "this field does not expand variables");
@@ -190,8 +226,18 @@ static void append_value(GString *result, const char *variable)
 char *expansion_apply(const char *text, char *const *variables, size_t count)
 {
     GString *result = g_string_new(NULL);
+    const char *port = NULL;
+    for (size_t i = 0; i < count; i++)
+        if (strncmp(variables[i], "PORT=", 5) == 0) port = variables[i] + 5;
+    bool needs_braces = may_be_script(text);
     while (*text != '\0') {
-        size_t size = expansion_reference_size(text);
+        size_t size = port != NULL ? expansion_port_size(text) : 0;
+        if (size > 0 && (!needs_braces || text[1] == '{')) {
+            g_string_append(result, port);
+            text += size;
+            continue;
+        }
+        size = expansion_reference_size(text);
         if (size == 0) {
             g_string_append_c(result, *text++);
             continue;

@@ -22,6 +22,9 @@ enum expansion expansion_of(const ProtobufCMessageDescriptor *type, const char *
 /* The length of the "${BROOD_…}" or "${MAINPID}" with which `text` begins, or 0. */
 size_t expansion_reference_size(const char *text);
 
+/* The length of the "${PORT}" or "$PORT" with which `text` begins, or 0. */
+size_t expansion_port_size(const char *text);
+
 /* Returns false with FAULT_INVALID if a field refers to a variable that it does not expand, or that
  * this child never has. `has_key`: the child may be a worker. `fault` may be NULL. */
 bool expansion_check(const Brood__ChildSpec *spec, bool has_key, const struct json_path *at,
@@ -33,7 +36,8 @@ bool expansion_uses_key(const Brood__ChildSpec *spec);
 /* The name of the variable for a port label, for g_free. */
 char *expansion_port_name(const char *label);
 /* Returns `text` with each reference replaced, for g_free. `variables` are `count` strings of the
- * form NAME=value. An unset variable is empty, and values are not expanded again. */
+ * form NAME=value. An unset variable is empty, and values are not expanded again. If PORT is
+ * set, it replaces ${PORT}, and also $PORT unless the text has white space, as a script has. */
 char *expansion_apply(const char *text, char *const *variables, size_t count);
 /* The child's variables of EXPANDS_NAMES in that form, for g_strfreev. `node` is its node, and may
  * be NULL unless it is a replica of a per-node service. */

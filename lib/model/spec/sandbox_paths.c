@@ -209,7 +209,7 @@ GPtrArray *sandbox_list_unseen(const Brood__ChildSpec *spec)
     return paths;
 }
 
-static bool mentions_missing_file(const char *message)
+bool sandbox_mentions_missing_file(const char *message)
 {
     static const char *const phrases[] = {"no such file", "not found",   "not exist",  "ENOENT",
                                           "cannot find",  "cannot open", "can't open", "can't cd"};
@@ -220,7 +220,7 @@ static bool mentions_missing_file(const char *message)
 
 char *sandbox_explain_missing_path(const Brood__ChildSpec *spec, const char *message)
 {
-    if (!spec_is_isolated(spec) || !mentions_missing_file(message)) return NULL;
+    if (!spec_is_isolated(spec) || !sandbox_mentions_missing_file(message)) return NULL;
     g_autoptr(GPtrArray) paths = g_ptr_array_new_with_free_func(g_free);
     add_unseen(paths, spec, message);
     if (paths->len == 0) return NULL;

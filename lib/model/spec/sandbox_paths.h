@@ -49,6 +49,9 @@ bool sandbox_has_programs(const Brood__ChildSpec *running, const Brood__ChildSpe
  * not have. For g_ptr_array_unref. */
 GPtrArray *sandbox_list_unseen(const Brood__ChildSpec *spec);
 
+/* Whether an error message says that a file is missing. */
+bool sandbox_mentions_missing_file(const char *message);
+
 /* If an error message says that a file is missing, and the child would not see that file even if
  * the node had it: says so, and names the remedy. For g_free; otherwise NULL. */
 char *sandbox_explain_missing_path(const Brood__ChildSpec *spec, const char *message);

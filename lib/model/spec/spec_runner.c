@@ -1,6 +1,7 @@
 /* spec_runner.c — the rules for the fields that a runner carries out (docs/reference/daemons.md):
  * environment files, directories, process attributes, the sandbox, hooks and reloads. */
 #include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/attributes.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/spec.h"
@@ -59,7 +60,7 @@ bool spec_needs_runner(const Brood__ChildSpec *spec)
     return spec->n_env_files > 0 || spec->n_directories > 0 || spec->process != NULL ||
            spec->sandbox != NULL || spec->hooks != NULL || spec_reload(spec)->n_commands > 0 ||
            spec->stop_mode != BROOD__CHILD_SPEC__STOP_MODE__MAIN || spec_is_bound(spec) ||
-           spec_is_isolated(spec);
+           spec_is_isolated(spec) || (spec->user == NULL && artifacts_are_cwd(spec));
 }
 
 bool spec_needs_cleanup(const Brood__ChildSpec *spec)
