@@ -24,7 +24,8 @@ static int run_push(const struct invocation *call)
     const char *name = call->arguments[0];
     if (g_file_test(name, G_FILE_TEST_EXISTS) && !g_file_test(name, G_FILE_TEST_IS_REGULAR))
         return command_fail(EXIT_USAGE,
-                            "'%s' is not a regular file; to deploy a directory, write 'source: DIRECTORY' in the manifest",
+                            "'%s' is not a regular file; to deploy a directory, write 'source: "
+                            "DIRECTORY' in the manifest",
                             name);
     g_autoptr(GError) error = NULL;
     struct summed_file *file = summed_file_open(name, O_RDONLY, &error);

@@ -46,7 +46,8 @@ GPtrArray *ignore_rules_parse(const char *text)
     GPtrArray *rules = g_ptr_array_new_with_free_func(rule_free);
     g_auto(GStrv) lines = g_strsplit(text, "\n", -1);
     for (char **each = lines; *each != NULL; each++) {
-        char *line = *each + (g_str_has_prefix(*each, BYTE_ORDER_MARK) ? strlen(BYTE_ORDER_MARK) : 0);
+        char *line =
+            *each + (g_str_has_prefix(*each, BYTE_ORDER_MARK) ? strlen(BYTE_ORDER_MARK) : 0);
         strip_end(line);
         if (*line != '\0' && *line != '#') g_ptr_array_add(rules, rule_new(line));
     }

@@ -89,7 +89,9 @@ static bool has_spec(const struct candidate *candidate)
 {
     JSON_EACH (manifest, candidate->manifests) {
         JSON_EACH (child, json_member(manifest, "children"))
-            if (json_member(child, "name") != NULL && (cJSON_IsArray(json_member(child, "command")) || (json_string(child, "command") != NULL && json_string(child, "source") != NULL)))
+            if (json_member(child, "name") != NULL &&
+                (cJSON_IsArray(json_member(child, "command")) ||
+                 (json_string(child, "command") != NULL && json_string(child, "source") != NULL)))
                 return true;
     }
     return false;

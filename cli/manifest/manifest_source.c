@@ -75,7 +75,8 @@ static const char *pack(struct sources *sources, const char *path, GError **erro
     g_autoptr(GPtrArray) entries = source_tree_list(real, sources->withheld, error);
     if (entries == NULL) return NULL;
     if (entries->len == 0) {
-        error_set(error, ERROR_INVALID, "%s has no files, apart from those that are left out", real);
+        error_set(error, ERROR_INVALID, "%s has no files, apart from those that are left out",
+                  real);
         return NULL;
     }
     g_autofree char *name = g_path_get_basename(real), *label = g_strconcat(name, "/", NULL);

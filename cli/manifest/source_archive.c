@@ -8,8 +8,8 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/size_text.h"
 #include "lib/model/limits.h"
-#include "lib/pack/compression.h"
 #include "lib/model/spec/unpack_rules.h"
+#include "lib/pack/compression.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -25,7 +25,7 @@
 
 /* The header of a .pyc file, from PEP 552. Without flags, it has its module's time. */
 enum { PYC_FLAGS = 4, PYC_TIME = 8, PYC_HEADER_BYTES = 16 };
-#define YEAR_1980 315532800 /* zip cannot store earlier times */
+#define YEAR_1980 315532800    /* zip cannot store earlier times */
 #define MODULE_TIMES (1 << 29) /* 17 years */
 
 struct tar_header {
@@ -122,7 +122,8 @@ static void choose_module_times(struct packing *packing, const GPtrArray *entrie
         if (!g_file_test(path, G_FILE_TEST_IS_REGULAR)) continue;
         if (!g_file_get_contents(path, &text, NULL, NULL)) continue;
         unsigned time = YEAR_1980 + g_str_hash(text) % MODULE_TIMES;
-        g_hash_table_insert(packing->module_times, g_steal_pointer(&module), GUINT_TO_POINTER(time));
+        g_hash_table_insert(packing->module_times, g_steal_pointer(&module),
+                            GUINT_TO_POINTER(time));
     }
 }
 
@@ -152,9 +153,10 @@ static bool is_unchanged(const struct stat *listed, const struct stat *now)
 
 static bool fail_changed(const char *path, GError **error)
 {
-    return error_set(error, ERROR_AGAIN,
-                     "'%s' changed while it was being packed; try again, or list it in " SOURCE_IGNORE_FILE,
-                     path);
+    return error_set(
+        error, ERROR_AGAIN,
+        "'%s' changed while it was being packed; try again, or list it in " SOURCE_IGNORE_FILE,
+        path);
 }
 
 static bool write_content(struct packing *packing, const struct source_entry *entry,
@@ -217,7 +219,8 @@ static bool write_entry(struct packing *packing, const struct source_entry *entr
     member.type = REGTYPE;
     member.size = (uint64_t)entry->status.st_size;
     if ((entry->status.st_mode & S_IXUSR) == 0) member.mode = 0644;
-    member.time = GPOINTER_TO_UINT(g_hash_table_lookup(packing->module_times, entry->path)) ?: member.time;
+    member.time =
+        GPOINTER_TO_UINT(g_hash_table_lookup(packing->module_times, entry->path)) ?: member.time;
     if (!write_header(packing, &member, error)) return false;
     return write_content(packing, entry, whole, error);
 }
@@ -269,7 +272,8 @@ static bool check_size(uint64_t bytes, uint64_t archive_bytes, GError **error)
     uint64_t bytes_max = unpack_bytes_max(archive_bytes);
     if (bytes <= bytes_max) return true;
     return error_set(error, ERROR_TOO_LARGE,
-                     "its files have %s, but a node unpacks at most %s from %s; list large files in " SOURCE_IGNORE_FILE,
+                     "its files have %s, but a node unpacks at most %s from %s; list large files "
+                     "in " SOURCE_IGNORE_FILE,
                      size_text(bytes).text, size_text(bytes_max).text,
                      bytes_max == LIMIT_UNPACK_BYTES ? "any archive" : "so small an archive");
 }

@@ -64,6 +64,8 @@ SAMPLES = {
     "{SPEC, vars: {k: a}, env: {'${k}': b}, ports: {'${k}': 0}}": True,
     "{SPEC, artifacts: [{from_file: /etc/passwd}]}": True,
     "{SPEC, artifacts: [{from_file: [a]}]}": False,
+    "{name: a, command: sleep 1, ready: {command: test -e a}}": True,
+    "{SPEC, source: [a]}": False,
     "{name: a}": False,
     "{command: [x]}": False,
     "{name: A, command: [x]}": False,

@@ -301,9 +301,9 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
         g_hash_table_remove(context->variables, "BROOD_CHANNEL_SOCKET");
     }
     if (privileges_of(context, hook) != BROOD__PRIVILEGES__USER) {
-withhold_home(context);
-withhold_artifacts(context);
-}
+        withhold_home(context);
+        withhold_artifacts(context);
+    }
     g_auto(GStrv) variables = list_variables(context->variables);
     g_autofree char *directory = working_directory(context, hook, variables);
     spec.cwd = directory;

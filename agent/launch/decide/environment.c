@@ -70,7 +70,8 @@ static bool is_only_exposed(const Brood__ChildSpec *spec)
 /* The `bin` of `artifacts` comes first, and the directory `last` at the end. Both may be NULL. */
 static void add_path(GPtrArray *variables, const char *artifacts, const char *last)
 {
-    g_autofree char *first = artifacts != NULL ? g_strconcat(artifacts, "/bin:", NULL) : g_strdup("");
+    g_autofree char *first =
+        artifacts != NULL ? g_strconcat(artifacts, "/bin:", NULL) : g_strdup("");
     g_auto(GStrv) usual = g_strsplit(PATH, ":", -1);
     if (last == NULL || g_strv_contains((const char *const *)usual, last))
         add(variables, "PATH=%s" PATH, first);
@@ -143,7 +144,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     guint given = variables->len;
     add_path(variables, artifacts_are_cwd(spec) ? facts->artifacts : NULL,
              spec->api != NULL ? facts->program_dir : NULL);
-    add(variables, "LANG=C.UTF-8"); /* many programs assume ASCII otherwise */
+    add(variables, "LANG=C.UTF-8");       /* many programs assume ASCII otherwise */
     add(variables, "PYTHONUNBUFFERED=1"); /* or print() is logged late, and lost after a signal */
     add(variables, "HOME=%s",
         facts->key == NULL && facts->home != NULL ? facts->home : facts->data_dir);

@@ -33,9 +33,9 @@ struct environment_facts {
 };
 
 /* Returns the child's complete environment: BROOD_…, PATH, PORT, LANG, HOME, USER, LOGNAME, SHELL,
- * PYTHONUNBUFFERED, the spec's variables and its secrets, which must be decrypted. ${BROOD_…} is substituted in the
- * spec's variables, and they override all others except BROOD_…. The result is a NULL-terminated
- * vector of "NAME=value", for g_strfreev. */
+ * PYTHONUNBUFFERED, the spec's variables and its secrets, which must be decrypted. ${BROOD_…} is
+ * substituted in the spec's variables, and they override all others except BROOD_…. The result is a
+ * NULL-terminated vector of "NAME=value", for g_strfreev. */
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts);
 
 /* Whether only brood sets this variable. */

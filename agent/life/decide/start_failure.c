@@ -36,14 +36,15 @@ static struct start_failure from_missing(const char *command, const Brood__Child
         return start_failure_of(bad, false, "command '%s' not found in PATH", command);
     if (command[0] == '/' || command[0] == '$')
         return start_failure_of(bad, false, "command '%s' not found", command);
-    return start_failure_of(bad, false,
-                            "command '%.200s' not found in the working directory '%.150s': %s",
-                            command, cwd != NULL ? cwd : "/",
-                            spec->n_artifacts > 0 ? "check the path, and that .broodignore does not list it"
-                                                  : "upload it with 'source: .' in a manifest, or set cwd (--cwd)");
+    return start_failure_of(
+        bad, false, "command '%.200s' not found in the working directory '%.150s': %s", command,
+        cwd != NULL ? cwd : "/",
+        spec->n_artifacts > 0 ? "check the path, and that .broodignore does not list it"
+                              : "upload it with 'source: .' in a manifest, or set cwd (--cwd)");
 }
 
-static struct start_failure from_exec(const char *command, const Brood__ChildSpec *spec, int error_number)
+static struct start_failure from_exec(const char *command, const Brood__ChildSpec *spec,
+                                      int error_number)
 {
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     switch (error_number) {

@@ -71,7 +71,8 @@ static void explain_directory(char **text, const Brood__ChildSpec *spec, GPtrArr
     if (misses_own_file(*text, spec))
         advice = "to upload the program's directory, write 'source: .' in its manifest";
     else if (artifacts_are_cwd(spec) && !spec_is_isolated(spec) &&
-             (strcasestr(*text, "read-only file") != NULL || strcasestr(*text, "permission denied") != NULL))
+             (strcasestr(*text, "read-only file") != NULL ||
+              strcasestr(*text, "permission denied") != NULL))
         advice = "the working directory is read-only: write to $BROOD_DATA_DIR";
     if (advice == NULL) return;
     *text = g_strdup_printf("%s (%s)", *text, advice);

@@ -27,7 +27,8 @@ static const struct foreign_field entries[] = {
      "write 'expose: {hosts: [www.example.com]}'"},
     {SPEC, "description", NULL, "write 'meta: {description: TEXT}'"},
     {SPEC, "source src", NULL,
-     "only the command line reads a local directory, with 'source: PATH'; the API takes 'artifacts'"},
+     "only the command line reads a local directory, with 'source: PATH'; the API takes "
+     "'artifacts'"},
     {SPEC, "resources", "limits", NULL},
     {SPEC, "memlimit memorymax cpu cpus cpuquota ulimits limitnofile", NULL,
      "write 'limits: {memory: 512M, cpu_millis: 500, nofile: 4096}'"},

@@ -8,10 +8,10 @@
 
 /* What only a shell understands at the start of a command, so that `exec` cannot precede it. */
 static const char *const shell_words[] = {
-    "!",     ".",    ":",     "[[",     "alias", "case",    "cd",    "command", "done",  "esac",
-    "eval",  "exec", "exit",  "export", "fi",    "for",     "if",    "read",    "set",   "source",
-    "trap",  "type", "ulimit", "umask", "unset", "until",   "wait",  "while",   "{",     "}",
-    NULL};
+    "!",     ".",     ":",    "[[",     "alias", "case",   "cd",     "command",
+    "done",  "esac",  "eval", "exec",   "exit",  "export", "fi",     "for",
+    "if",    "read",  "set",  "source", "trap",  "type",   "ulimit", "umask",
+    "unset", "until", "wait", "while",  "{",     "}",      NULL};
 
 static bool begins_with_shell_word(const char *command)
 {
@@ -98,7 +98,8 @@ static bool must_keep_shell(const char *script)
  * ${NAME-}, which the shell replaces without interpreting the value. */
 static char *leave_values_to_shell(const char *script)
 {
-    g_autoptr(GRegex) chosen = g_regex_new("\\$\\{(BROOD_KEY|BROOD_PARAM_\\w+)\\}", G_REGEX_RAW, 0, NULL);
+    g_autoptr(GRegex) chosen =
+        g_regex_new("\\$\\{(BROOD_KEY|BROOD_PARAM_\\w+)\\}", G_REGEX_RAW, 0, NULL);
     return g_regex_replace(chosen, script, -1, 0, "${\\1-}", 0, NULL);
 }
 
@@ -106,7 +107,8 @@ char **command_text_parse(const char *text)
 {
     g_autofree char *stripped = g_strstrip(g_strdup(text));
     char **words = NULL;
-    if (!needs_shell(stripped)) return g_shell_parse_argv(stripped, NULL, &words, NULL) ? words : NULL;
+    if (!needs_shell(stripped))
+        return g_shell_parse_argv(stripped, NULL, &words, NULL) ? words : NULL;
     g_autoptr(GString) script = g_string_new(stripped);
     const char *program = must_keep_shell(stripped) ? NULL : find_last_program(stripped);
     if (program != NULL) g_string_insert(script, program - stripped, "exec ");

@@ -254,6 +254,10 @@ class Driver:
     def apply_service(self, name, service, wait=True):
         manifest = self.service_manifest(name, service)
         arguments = ["apply", "-f", "-"] + ["--no-wait"] * (not wait)
+        if service.has_source:  # only the command line reads a directory
+            self.fleet.write(f"{name}-source/version", service.version)
+            manifest = json.dumps(json.loads(manifest) | {"source": f"{name}-source"})
+            return self.cli(arguments, stdin=manifest)
         return self.send(arguments, "POST", "apply" + "?wait" * wait, manifest, stdin=manifest)
 
     def apply_proxy(self, *options):

@@ -46,6 +46,7 @@ class Service(typing.NamedTuple):
     idle_ms: int | None = None
     is_hurried: bool = False  # it has an update policy that does not wait
     artifact: str | None = None  # the checksum of a pushed file
+    has_source: bool = False  # it runs in an uploaded directory
 
 
 class Target(typing.NamedTuple):

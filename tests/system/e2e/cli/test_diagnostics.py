@@ -123,11 +123,11 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
     says(2, "unknown command 'agent stop'", "agent", "stop")
     says(
         FAILED,
-        'write ["sleep","1000"]',
+        "a quote is not closed",
         "apply",
         "-f",
         "-",
-        stdin="name: front\ncommand: sleep 1000",
+        stdin="name: front\ncommand: sleep '1000",
     )
     says(
         FAILED,

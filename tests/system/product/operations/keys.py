@@ -43,6 +43,7 @@ def outcomes_of(name):
 
 
 def deploy_service(model, name, **fields):
+    fields.setdefault("has_source", False)
     model.services[name] = model.services[name]._replace(version=model.unique("v"), **fields)
     return repeatable(call("apply_service", name, model.services[name]), outcomes_of(name))
 
@@ -99,6 +100,12 @@ def release_that_botches_the_states(model, dice):
     broken = model.services[COUNTER]._replace(version="botches-the-conversion", is_hurried=False)
     action = call("apply_service", COUNTER, broken)
     yield Step(action, "rolled_back", may_fail=[COUNTER], avoids=[COUNTER])
+
+
+@operation(Kind.KEYS)
+def release_a_directory(model, dice):
+    can_download = "low disk" not in model.faults.values()
+    yield deploy_service(model, dice.choice(SERVICES), has_source=can_download, is_hurried=True)
 
 
 @operation(Kind.KEYS, "artifact push", "artifact rm")
