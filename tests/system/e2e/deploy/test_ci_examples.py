@@ -83,6 +83,7 @@ brood() { exit 99; }
 api() { path=$1 && shift && curl -sS "$@" "$BROOD_ADDR/v1/$path"; }
 post() { api "$1?wait" --json "${2:-"{}"}" | tee response.json | jq -r .outcome; }
 versions() { api groups/web | jq -r '.members[] | "\(.address):\(.ports.http)"' | xargs curl -sf; }
+cp shop/shop.py .
 push() { build=$(sha256sum "$1" | cut -c1-64) && api "blobs/$build" --fail --upload-file "$1"; }
 manifest() {
     jq -n --arg blob "$build" --arg message "$1" --argjson canary "${2:-0}" '{

@@ -74,7 +74,11 @@ def test_the_guide_works_as_written(cluster, _kind):
     script = re.sub(r"^(.*?) +# prints (.*)", r'test "$(\1)" = "\2"', "".join(blocks), flags=re.M)
     prefix = f'brood() {{ {cluster.brood} --server {cluster.url()} "$@"; }}\n'
     done = subprocess.run(
-        ["bash", "-exc", prefix + script.replace("brood.yaml\ncurl", "brood.yaml --stable 0\ncurl")],
+        [
+            "bash",
+            "-exc",
+            prefix + script.replace("brood.yaml\ncurl", "brood.yaml --stable 0\ncurl"),
+        ],
         cwd=cluster.public_directory(),
         env=os.environ | cluster.environment,
         capture_output=True,
@@ -110,7 +114,11 @@ def test_only_a_change_of_content_is_a_release(cluster):
     folder, pid = deployed(cluster), cluster.child("web")["pid"]
     assert files_in(folder) == {*shipped, *links, "twin"}
     assert (folder / "a/inside").read_text() == shipped[long]
-    assert [os.readlink(folder / name) for name in links] == [links["system"], f"../{long}", links["up"]]
+    assert [os.readlink(folder / name) for name in links] == [
+        links["system"],
+        f"../{long}",
+        links["up"],
+    ]
     assert os.access(folder / "a/keep.log", os.X_OK) and not os.access(folder / "twin", os.X_OK)
     assert (folder / "app.py").stat().st_mtime > began - 1, "so that browsers fetch it again"
 
@@ -132,7 +140,9 @@ def test_only_a_change_of_content_is_a_release(cluster):
 
 def test_compiled_modules_of_an_environment_stay_valid(cluster):
     place = "venv/lib/python3/site-packages"
-    top = project(cluster, {"app.yaml": SLEEPER, f"{place}/good.py": "", f"{place}/stale.py": "A=1"})
+    top = project(
+        cluster, {"app.yaml": SLEEPER, f"{place}/good.py": "", f"{place}/stale.py": "A=1"}
+    )
 
     def compile_at(seconds):
         for name in ("good", "stale"):
@@ -230,7 +240,7 @@ def test_root_cannot_write_to_the_source_in_a_trial(cluster):
 
 
 @pytest.mark.root
-@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0, installed=True)
+@pytest.mark.cluster(servers=1, agents=0, installed=True)
 def test_the_user_of_an_agent_cannot_write_to_the_source(cluster):
     with node_in(cluster, "setpriv --reuid=1 --regid=1 --clear-groups".split()):
         expect_read_only(cluster)

@@ -1,4 +1,5 @@
 /* test_json_decode.c — JSON → messages: what every field takes, and how a fault names it. */
+#include "lib/model/spec/command_text.h"
 #include "tests/unit/lib/model/model_test.h"
 
 static ProtobufCMessage *decode(const ProtobufCMessageDescriptor *type, const char *quoted,
@@ -75,6 +76,35 @@ START_TEST(tolerant_decoding_skips_unknown_fields_and_enum_values)
 }
 END_TEST
 
+START_TEST(a_command_may_be_a_string)
+{
+#define SHELL "/bin/sh,-c,"
+    static const char *const cases[][2] = {
+        {" app  -p $PORT --to=:${PORT} ${BROOD_KEY}\n", "app,-p,$PORT,--to=:${PORT},${BROOD_KEY}"},
+        {"app 'a; b' \"c d\" e\\ f", "app,a; b,c d,e f"},
+        {"app $PORTS", SHELL "exec app $PORTS"},
+        {"app \"on $PORT\"", SHELL "exec app \"on $PORT\""},
+        {"A='b c' app *.py 2>&1", SHELL "A='b c' exec app *.py 2>&1"},
+        {"a | b; c || d && e $(f; g)", SHELL "a | b; c || d && exec e $(f; g)"},
+        {"a &\n# b; c\nd # e", SHELL "a &\n# b; c\nexec d # e"},
+        {"app ${BROOD_KEY} >${BROOD_NAME}", SHELL "exec app ${BROOD_KEY-} >${BROOD_NAME}"},
+        {"exec app", SHELL "exec app"},
+        {"a | b", SHELL "a | b"},
+        {"a &", SHELL "a &"},
+        {"A=$(a b) c", SHELL "A=$(a b) c"},
+        {"while a; do b; done", SHELL "while a; do b; done"},
+        {"trap a TERM; b", SHELL "trap a TERM; b"},
+        {"f() { a; }; f", SHELL "f() { a; }; f"},
+        {"a <<END\nb\nEND", SHELL "a <<END\nb\nEND"},
+    };
+    for (size_t i = 0; i < G_N_ELEMENTS(cases); i++) {
+        g_auto(GStrv) words = command_text_parse(cases[i][0]);
+        g_autofree char *joined = g_strjoinv(",", words);
+        ck_assert_str_eq(joined, cases[i][1]);
+    }
+}
+END_TEST
+
 START_TEST(null_leaves_a_field_unset)
 {
     struct fault fault;
@@ -110,7 +140,8 @@ START_TEST(wrong_types_are_refused_with_their_field)
         {"{'spec':'x'}", "/spec", "must be an object, not a string"},
         {"{'spec':{'name':7}}", "/spec/name", "must be a string, not a number"},
         {"{'spec':{'command':' '}}", "/spec/command", "the command is empty"},
-        {"{'spec':{'groups':'a'}}", "/spec/groups", "must be an array, not a string: write [\"a\"]"},
+        {"{'spec':{'groups':'a'}}", "/spec/groups",
+         "must be an array, not a string: write [\"a\"]"},
         {"{'spec':{'command':['a',null]}}", "/spec/command/1", "must be a string"},
         {"{'spec':{'command':['a',['b']]}}", "/spec/command/1", "not an array"},
         {"{'spec':{'env':[]}}", "/spec/env", "must be an object, not an array"},
@@ -281,6 +312,7 @@ Suite *json_decode_suite(void)
     Suite *suite = suite_create("json_decode");
     TCase *cases = tcase_create("json_decode");
     tcase_add_test(cases, every_kind_of_field_is_read);
+    tcase_add_test(cases, a_command_may_be_a_string);
     tcase_add_test(cases, null_leaves_a_field_unset);
     tcase_add_test(cases, tolerant_decoding_skips_unknown_fields_and_enum_values);
     tcase_add_test(cases, an_empty_body_is_an_empty_object);
