@@ -244,3 +244,15 @@ def test_root_cannot_write_to_the_source_in_a_trial(cluster):
 def test_the_user_of_an_agent_cannot_write_to_the_source(cluster):
     with node_in(cluster, "setpriv --reuid=1 --regid=1 --clear-groups".split()):
         expect_read_only(cluster)
+
+
+@pytest.mark.root
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_privileged_hook_does_not_find_programs_in_the_source(cluster):
+    spec = {"name": "job", "source": ".", "restart": "temporary", "command": "id"}
+    spec |= {"hooks": {"before_start": [{"command": "id", "privileges": "root"}]}}
+    top = project(cluster, {"app.yaml": json.dumps(spec), "bin/id": "#!/bin/sh\necho shipped"})
+    (top / "bin/id").chmod(0o755)
+    apply(cluster, top, "--wait=completed")
+    log = cluster.run("logs", "job").stdout
+    assert "uid=0" in log and log.count("shipped") == 1, log
