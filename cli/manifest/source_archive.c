@@ -8,8 +8,8 @@
 #include "lib/base/little_endian.h"
 #include "lib/base/size_text.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/unpack_rules.h"
 #include "lib/pack/compression.h"
+#include "lib/pack/unpack_rules.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -6,7 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/unpack_rules.h"
+#include "lib/pack/unpack_rules.h"
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>

@@ -5,4 +5,5 @@ lib_pack_libpack_a_SOURCES = \
 	lib/pack/compression.c lib/pack/compression.h \
 	lib/pack/entry_rules.c lib/pack/entry_rules.h \
 	lib/pack/entry_stream.c lib/pack/entry_stream.h \
+	lib/pack/unpack_rules.h \
 	lib/pack/unpacker.c lib/pack/unpacker.h

@@ -69,7 +69,7 @@ SAMPLES = {
     "{name: a}": False,
     "{command: [x]}": False,
     "{name: A, command: [x]}": False,
-    "{name: a, command: /bin/true}": False,
+    "{name: a, command: 7}": False,
     "{SPEC, comand: [x]}": False,
     "{SPEC, backoff: {initial: 1}}": False,
     "{SPEC, hooks: {stop: [{command: [x], timeout: 1}]}}": False,

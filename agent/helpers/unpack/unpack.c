@@ -11,7 +11,7 @@
 #include "agent/helpers/unpack/filter.h"
 #include "lib/base/files/disk_space.h"
 #include "lib/model/limits.h"
-#include "lib/model/spec/unpack_rules.h"
+#include "lib/pack/unpack_rules.h"
 #include <archive.h>
 #include <archive_entry.h>
 #include <errno.h>

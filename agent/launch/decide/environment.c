@@ -99,6 +99,20 @@ static uint64_t fencing_token(const struct environment_facts *facts)
     return facts->is_copy ? 0 : facts->epoch * 65536 + facts->incarnation;
 }
 
+static void add_defaults(GPtrArray *variables, const Brood__ChildSpec *spec,
+                         const struct environment_facts *facts)
+{
+    add_path(variables, artifacts_are_cwd(spec) ? facts->artifacts : NULL,
+             spec->api != NULL ? facts->program_dir : NULL);
+    add(variables, "LANG=C.UTF-8");       /* many programs assume ASCII otherwise */
+    add(variables, "PYTHONUNBUFFERED=1"); /* or print() is logged late, and lost after a signal */
+    add(variables, "HOME=%s",
+        facts->key == NULL && facts->home != NULL ? facts->home : facts->data_dir);
+    add(variables, "LOGNAME=%s", facts->user);
+    add(variables, "USER=%s", facts->user);
+    add(variables, "SHELL=%s", facts->shell);
+}
+
 char **environment_variables(const Brood__ChildSpec *spec, const struct environment_facts *facts)
 {
     GPtrArray *variables = g_ptr_array_new_with_free_func(g_free);
@@ -142,15 +156,7 @@ char **environment_variables(const Brood__ChildSpec *spec, const struct environm
     EACH_INDEXED (const Brood__PortEntry, port, facts->port_count, facts->ports[port_index])
         if (expose_has_port(spec, port->key)) add(variables, "PORT=%u", port->value);
     guint given = variables->len;
-    add_path(variables, artifacts_are_cwd(spec) ? facts->artifacts : NULL,
-             spec->api != NULL ? facts->program_dir : NULL);
-    add(variables, "LANG=C.UTF-8");       /* many programs assume ASCII otherwise */
-    add(variables, "PYTHONUNBUFFERED=1"); /* or print() is logged late, and lost after a signal */
-    add(variables, "HOME=%s",
-        facts->key == NULL && facts->home != NULL ? facts->home : facts->data_dir);
-    add(variables, "LOGNAME=%s", facts->user);
-    add(variables, "USER=%s", facts->user);
-    add(variables, "SHELL=%s", facts->shell);
+    add_defaults(variables, spec, facts);
     if (facts->notify_socket != NULL) add(variables, "NOTIFY_SOCKET=%s", facts->notify_socket);
     if (facts->watchdog_usec > 0)
         add(variables, "WATCHDOG_USEC=%" G_GUINT64_FORMAT, facts->watchdog_usec);
@@ -182,12 +188,14 @@ char *environment_directory(const Brood__ChildSpec *spec, char *const *variables
 
 char **environment_arguments(const Brood__ChildSpec *spec, char *const *variables)
 {
-    /* Every user can read a command line. */
-    g_auto(GStrv) public = g_strdupv((char **)variables);
-    if (secrets_find(spec, "PORT") != NULL) public = g_environ_unsetenv(public, "PORT");
-    size_t count = g_strv_length(public);
+    /* Every user can read a command line, so it never gets a secret. */
+    bool is_port_secret = secrets_find(spec, "PORT") != NULL;
+    g_autoptr(GPtrArray) public = g_ptr_array_new();
+    for (; *variables != NULL; variables++)
+        if (!is_port_secret || !g_str_has_prefix(*variables, "PORT="))
+            g_ptr_array_add(public, *variables);
     char **arguments = g_new0(char *, spec->n_command + 1);
     for (size_t i = 0; i < spec->n_command; i++)
-        arguments[i] = expansion_apply(spec->command[i], public, count);
+        arguments[i] = expansion_apply(spec->command[i], (char **)public->pdata, public->len);
     return arguments;
 }

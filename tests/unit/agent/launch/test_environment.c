@@ -46,7 +46,8 @@ START_TEST(the_environment_contains_exactly_the_expected_variables)
                            "BROOD_INCARNATION=2 BROOD_RELEASE=3 BROOD_GIT_SHA=9fceb02 "
                            "BROOD_NODE=n2 "
                            "BROOD_APPLICATION=web-1 BROOD_DATA_DIR=/d/web-1 "
-                           "BROOD_PORT_HTTP_API=31001 LANG=C.UTF-8 HOME=/home/ann LOGNAME=ann "
+                           "BROOD_PORT_HTTP_API=31001 LANG=C.UTF-8 PYTHONUNBUFFERED=1 "
+                           "HOME=/home/ann LOGNAME=ann "
                            "USER=ann SHELL=/bin/bash MODE=p-n2 PATH=/opt/bin");
 }
 END_TEST

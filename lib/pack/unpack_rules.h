@@ -1,7 +1,7 @@
 /* unpack_rules.h — how a node treats an archive, for those who make one. See also limits.h. Header
  * only; pure. */
-#ifndef BROOD_MODEL_SPEC_UNPACK_RULES_H
-#define BROOD_MODEL_SPEC_UNPACK_RULES_H
+#ifndef BROOD_PACK_UNPACK_RULES_H
+#define BROOD_PACK_UNPACK_RULES_H
 
 #include "lib/model/limits.h"
 #include <stdint.h>
