@@ -1940,7 +1940,6 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
-        - {"name": "pending_blobs", "in": "query", "description": "Only with `dry_run`: checksums, separated by commas, of blobs that count as pushed. A client can thus check a release before it uploads anything", "schema": {"type": "string", "pattern": "^([0-9a-f]{64}(,[0-9a-f]{64})*)?$"}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
         - {"$ref": "#/components/parameters/update_max_parallel"}
         - {"$ref": "#/components/parameters/update_deadline_ms"}
@@ -2688,6 +2687,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/Idempotency-Key"}
         - {"name": "if_plan", "in": "query", "description": "The plan_id of a dry run: reject the request if the manifest differs from that of the dry run, or if a service or child of its plan has changed since", "schema": {"type": "string", "pattern": "^[0-9a-f]{16}$"}}
+        - {"name": "pending_blobs", "in": "query", "description": "Only with `dry_run`: checksums, separated by commas, of blobs that count as pushed. A client can thus check a release before it uploads anything", "schema": {"type": "string", "pattern": "^([0-9a-f]{64}(,[0-9a-f]{64})*)?$"}}
         - {"name": "stable_ms", "in": "query", "description": "Overrides update.stable_ms", "schema": {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000}}
         - {"$ref": "#/components/parameters/update_max_parallel"}
         - {"$ref": "#/components/parameters/update_deadline_ms"}
@@ -5105,7 +5105,7 @@ components:
       properties:
         port: {"x-one-of": [{"type": "string", "nullable": true}, {"type": "integer", "format": "int64"}], "description": "The port of an HTTP check, as in `health`. A status from 200 to 299 passes."}
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
-        command: {"x-one-of": [{"type": "array", "maxItems": 512, "items": {"type": "string"}}, {"type": "string"}], "description": "Instead of `port`: a command, which passes by exiting with 0."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "Instead of `port`: a command, which passes by exiting with 0."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 5000, "description": "The timeout of the check."}
     CertificateRequest:
       type: "object"
@@ -5238,7 +5238,7 @@ components:
         groups: {"type": "array", "maxItems": 32, "items": {"type": "string"}, "description": "Groups that clients can look up and send messages to."}
         meta: {"type": "object", "maxProperties": 64, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "Your own metadata, such as a `description`. A key may have 128 bytes."}
         service: {"type": "string", "nullable": true, "readOnly": true, "description": "The service that the child is a replica of. The servers set this field. Use `count` to create a service."}
-        command: {"x-one-of": [{"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}}, {"type": "string"}], "description": "The program and its arguments. Required."}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The program and its arguments. Required."}
         cwd: {"type": "string", "maxLength": 4095, "nullable": true, "description": "The working directory: by default `/`, or `BROOD_DATA_DIR` for a key and with isolation. It begins with `/`, `${BROOD_ARTIFACTS}` or `${BROOD_DATA_DIR}`."}
         user: {"type": "string", "maxLength": 256, "nullable": true, "description": "`USER` or `USER:GROUP`, by name or ID. In a secured cluster, the default is the application's own user, and otherwise the agent's user.", "example": "www-data:adm"}
         user_of: {"type": "string", "nullable": true, "description": "Shares the user of this workload, which requires the right to deploy it. `brood run --like` sets it."}
@@ -5807,7 +5807,7 @@ components:
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
         headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
         status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
-        command: {"x-one-of": [{"type": "array", "maxItems": 512, "items": {"type": "string"}}, {"type": "string"}], "description": "The command, which must exit with 0."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         interval_ms: {"type": "integer", "format": "int64", "minimum": 100, "maximum": 86400000, "x-default": 5000, "description": "The time between checks."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 1000, "description": "The timeout of one check."}
         failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 3, "description": "After this many consecutive failures, `on_failure` applies."}
@@ -5819,7 +5819,7 @@ components:
       required: ["command"]
       additionalProperties: false
       properties:
-        command: {"x-one-of": [{"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}}, {"type": "string"}], "description": "The command, which may use `${MAINPID}`. Required.", "example": ["/usr/sbin/nginx", "-t"]}
+        command: {"type": "array", "minItems": 1, "maxItems": 512, "items": {"type": "string"}, "description": "The command, which may use `${MAINPID}`. Required.", "example": ["/usr/sbin/nginx", "-t"]}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 90000, "description": "A hook that runs longer is killed and fails."}
         ignore_failure: {"type": "boolean", "x-default": false, "description": "Continues even if the hook fails."}
         privileges: {"type": "string", "enum": ["user", "root", "full"], "x-default": "user", "description": "As `process.privileges`."}
@@ -6704,7 +6704,7 @@ components:
         path: {"type": "string", "x-default": "/", "description": "The path of the HTTP request."}
         headers: {"type": "object", "maxProperties": 16, "additionalProperties": {"type": "string", "maxLength": 1024}, "description": "The headers of the HTTP request. `Host` defaults to `localhost:PORT`."}
         status: {"type": "integer", "format": "int64", "minimum": 200, "maximum": 599, "nullable": true, "description": "The HTTP status that passes. By default, any status from 200 to 299 does."}
-        command: {"x-one-of": [{"type": "array", "maxItems": 512, "items": {"type": "string"}}, {"type": "string"}], "description": "The command, which must exit with 0."}
+        command: {"type": "array", "maxItems": 512, "items": {"type": "string"}, "description": "The command, which must exit with 0."}
         timeout_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 30000, "description": "The start fails if the child is not ready by then. Waiting for other starts does not count."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 2592000000, "x-default": 0, "description": "How long the child must run after passing the check."}
     RebalancePlan:

@@ -172,10 +172,6 @@ class Components:
     def property(self, field, form):
         inner, nullable = inner_form(field, form), self.is_nullable(field)
         schema = collection(field, self.value(field, inner))
-        if field.name == "command" and field.is_repeated and form == PARTIAL:
-            schema = {
-                "x-one-of": [schema | present({"nullable": nullable or None}), {"type": "string"}]
-            }
         if "$ref" in schema:
             # OpenAPI 3.0 ignores the siblings of $ref, and generators make a new class for allOf.
             if nullable and field.enum:

@@ -99,6 +99,8 @@ def bad_bodies(top, example, readable=False):
             wrong = [["x"], {}]
         if readable and pointer.endswith("/schedule"):  # a string is a cron expression
             wrong = [7, [1]]
+        if pointer.endswith("/command") and schema.get("type") == "array":  # or a string
+            wrong = [" ", 7, {"x": 1}]
         for bad in wrong + ([] if tolerant and "enum" in schema else out_of_bounds(schema)):
             yield pointer, whole(bad)
         for name in schema.get("required", []):

@@ -325,10 +325,17 @@ def rollouts(api):
         exercise(api, name, 200)
     api("putChild", 200, NOWHERE | {"meta": {"note": "changed since"}}, name="unplaced", adopt=True)
     api("rollbackRollout", 409)
+    api("applyManifest", 200, dry_run=True, pending_blobs="0" * 64)
     plan = api("applyManifest", 200, dry_run=True, stable_ms=0).json
     api("applyManifest", 200, dry_run=True, stable_ms=0, if_plan=plan["plan_id"])
     done = exercise(
-        api, "applyManifest", 200, if_plan=None, if_index=plan["index"], **RUNNING
+        api,
+        "applyManifest",
+        200,
+        if_plan=None,
+        pending_blobs=None,
+        if_index=plan["index"],
+        **RUNNING,
     ).json["rollout"]
     for name in ("pauseRollout", "resumeRollout", "abortRollout"):
         api(name, 409, id=done)

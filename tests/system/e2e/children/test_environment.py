@@ -83,7 +83,6 @@ def test_children_and_checks_get_their_users_environment_and_default_priorities(
         "LOGNAME": user.pw_name,
         "SHELL": user.pw_shell,
         "LANG": "C.UTF-8",
-        "PYTHONUNBUFFERED": "1",
         "BROOD_NAME": "web",
     }, "its environment"
     assert child["ids"] == [user.pw_uid, user.pw_gid], "user and group"
