@@ -228,6 +228,11 @@ export class ChildPage extends Page {
       child.status_text ? ['Status text', child.status_text] : null,
       child.reload ? ['Last reload', child.reload.reason || child.reload.state] : null,
       ...Object.entries(spec.meta ?? {}).map(([key, value]) => ['Metadata', `${key}: ${value}`]),
+      spec.image ? ['Image', element('code', {class: 'command'},
+                                 spec.image.reference ?? `blob ${spec.image.blob}`)]
+                 : null,
+      spec.image?.digest ? ['Image digest', element('code', {class: 'command'}, spec.image.digest)]
+                         : null,
       ['Command', element('code', {class: 'command'}, commandText(spec.command))],
       ...(spec.artifacts ?? [])
           .map((artifact) => ['Artifact',

@@ -391,7 +391,8 @@ static Brood__SandboxRequest *sandbox_request_new(const struct launch *launch,
     Brood__SandboxRequest *sandbox = message_new(&brood__sandbox_request__descriptor);
     g_auto(GStrv) api = api_files_variables(SANDBOX_AGENT_DIRECTORY, assignment, launch->secured);
     facts.api_variables = api;
-    facts.data_dir = ISOLATION_DATA_PATH;
+    facts.data_dir = isolation_data_path(assignment->spec);
+    if (assignment->spec->image != NULL) facts.program_dir = NULL;
     if (facts.artifacts != NULL) facts.artifacts = ISOLATION_ARTIFACTS_PATH;
     if (facts.channel_socket != NULL)
         facts.channel_socket = SANDBOX_AGENT_DIRECTORY "/" WARDEN_CHANNEL_SOCKET;
@@ -402,8 +403,8 @@ static Brood__SandboxRequest *sandbox_request_new(const struct launch *launch,
         if (g_strcmp0(inside[i], variables[i]) != 0)
             MESSAGE_APPEND(sandbox, variables, g_strdup(inside[i]));
     list_own_directories(launch, sandbox);
-    if (api != NULL && launch->program_dir != NULL)
-        sandbox->brood_program = g_build_filename(launch->program_dir, "brood", NULL);
+    if (api != NULL && facts.program_dir != NULL)
+        sandbox->brood_program = g_build_filename(facts.program_dir, "brood", NULL);
     return sandbox;
 }
 

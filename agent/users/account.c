@@ -253,7 +253,7 @@ struct account_lookup {
     char *user; /* NULL: a dynamic one */
     char *data_dir;
     Brood__DynamicUser *dynamic;
-    bool is_isolated;
+    bool is_isolated, has_image;
     struct account account;
     struct start_failure failure;
     bool is_found;
@@ -273,8 +273,9 @@ static void look_up(void *data)
     if (obstacle != NULL) {
         lookup->failure = start_failure_of(
             BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
-            "cannot isolate the child, because %s; to run it unprotected, set 'isolation: false'",
-            obstacle);
+            "cannot isolate the child, because %s; %s", obstacle,
+            lookup->has_image ? "an image cannot run without isolation"
+                              : "to run it unprotected, set 'isolation: false'");
         return;
     }
     lookup->is_found =
@@ -303,6 +304,7 @@ struct account_lookup *account_lookup_begin(
     struct account_lookup *lookup = g_new0(struct account_lookup, 1);
     lookup->user = g_strdup(assignment->spec->user);
     lookup->data_dir = g_strdup(data_dir);
+    lookup->has_image = assignment->spec->image != NULL;
     lookup->is_isolated = spec_is_isolated(assignment->spec);
     if (assignment->dynamic_user != NULL)
         lookup->dynamic = message_copy(&assignment->dynamic_user->base);

@@ -325,6 +325,10 @@ static void show_hooks(const Brood__Hooks *hooks, const Brood__Reload *reload)
 /* `user` is the user that the process runs as, or NULL if that is not known. */
 static void show_spec(const Brood__ChildSpec *spec, const char *user)
 {
+    if (spec->image != NULL) {
+        text_field("image", text_or(spec->image->reference, spec->image->blob));
+        text_field("image digest", spec->image->digest);
+    }
     words_field("command", spec->command, spec->n_command);
     show_hooks(spec->hooks, spec->reload);
     words_field("env files", spec->env_files, spec->n_env_files);

@@ -135,6 +135,37 @@ static bool refuse_blob(const Brood__ChildSpec *spec, const char *sum, const cha
     return fault_advise(fault, ADVICE_PUSH_ARTIFACT, NULL, NULL);
 }
 
+bool check_image_can_run(const struct state *state, const Brood__ChildSpec *spec, const char *field,
+                         struct fault *fault)
+{
+    if (spec->image == NULL || state_node_count(state) == 0) return true;
+    /* The nodes may have changed since, which must not block other changes of the application. */
+    const struct workload *current = state_workload(state, spec->name);
+    message_autofree Brood__ChildSpec *old =
+        current != NULL ? spec_unpack(current->wanted->spec) : NULL;
+    if (old != NULL && old->image != NULL && g_str_equal(old->image->blob, spec->image->blob) &&
+        g_strcmp0(old->image->architecture, spec->image->architecture) == 0)
+        return true;
+    const struct node_record *any = NULL, *matching = NULL;
+    EACH_NODE (node, state, NULL) {
+        any = any ?: node;
+        if (!node_has_architecture(node, spec->image)) continue;
+        if (node->registration->isolation_obstacle == NULL) return true;
+        matching = matching ?: node;
+    }
+    g_assert(any != NULL);
+    if (matching == NULL)
+        return fault_set(fault, FAULT_CONFLICT, field ?: "/image/architecture",
+                         "the image of '%s' is built for %s, and no node has that architecture "
+                         "('%s' has %s)",
+                         spec->name, spec->image->architecture, any->name,
+                         any->registration->arch ?: "an unknown one");
+    return fault_set(fault, FAULT_CONFLICT, field ?: "/image",
+                     "the image of '%s' can run only in isolation, which no node offers: on '%s', "
+                     "%s; run the agent as root, with all capabilities",
+                     spec->name, matching->name, matching->registration->isolation_obstacle);
+}
+
 bool check_blobs_exist(const struct state *state, const Brood__ChildSpec *spec,
                        const Brood__ApplyManifest *release, const char *field, struct fault *fault)
 {

@@ -47,5 +47,9 @@ bool check_workload_name(const struct state *state, const char *name, const char
                          bool is_created, const char *field, struct fault *fault);
 bool check_application_name(const struct state *state, const char *name, const char *field,
                             struct fault *fault);
+/* Refuses a new image if the cluster has nodes, and none of them could run it. The fault names
+ * `field`, or the spec's own field if that is NULL. O(nodes). */
+bool check_image_can_run(const struct state *state, const Brood__ChildSpec *spec, const char *field,
+                         struct fault *fault);
 
 #endif

@@ -109,10 +109,10 @@ void child_keep_folder(struct child_record *next, const Brood__ChildSpec *before
     message_autofree Brood__ChildSpec *bound = message_copy(&before->base);
     parameters_bind_artifacts(bound, PARAMETERS_OF(next->rare));
     g_auto(GStrv) folders = spec_folders(bound);
-    char *kept[LIMIT_KEPT_FOLDERS];
-    size_t count = g_strv_length(folders);
+    char *kept[2 * LIMIT_KEPT_FOLDERS]; /* an image has a directory of its own */
+    size_t count = g_strv_length(folders), most = count * LIMIT_KEPT_FOLDERS;
     memcpy(kept, folders, count * sizeof kept[0]);
-    for (size_t i = 0; i < next->rare->n_kept_folders && count < LIMIT_KEPT_FOLDERS; i++)
+    for (size_t i = 0; i < next->rare->n_kept_folders && count < most; i++)
         if (!g_strv_contains((const char *const *)folders, next->rare->kept_folders[i]))
             kept[count++] = next->rare->kept_folders[i];
     STRINGS_SET(next->rare, kept_folders, kept, count);

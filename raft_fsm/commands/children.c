@@ -131,6 +131,7 @@ static bool may_put(const struct state *state, const Brood__PutChild *command,
         .application = spec->application,
         .joining = old == NULL || strcmp(old->spec->application, spec->application) != 0,
         .field = "/application"};
+    if (!check_image_can_run(state, spec, NULL, fault)) return false;
     if (!check_blobs_exist(state, spec, NULL, NULL, fault)) return false;
     if (!removed_data_check(state, spec, COUNT_SINGLE, "/name", fault)) return false;
     if (!check_targets(state, &command->spec, 1, "/placement/same_node_as", fault)) return false;

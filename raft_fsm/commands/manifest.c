@@ -92,6 +92,7 @@ static bool check_entry(const struct checking *checking, const Brood__ChildSpec 
         return false;
     if (!check_not_managed(state_child(state, spec->name), "/children", fault)) return false;
     if (!may_take(checking, spec->name, spec)) return false;
+    if (!check_image_can_run(state, spec, "/children", fault)) return false;
     if (!checking->result->is_preview &&
         !check_blobs_exist(state, spec, checking->command, "/children", fault))
         return false;

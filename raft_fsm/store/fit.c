@@ -118,7 +118,9 @@ GBytes *fit_demands(const struct fit *fit)
     GString *key = g_string_new(NULL);
     g_string_printf(key, "%s %u %d %zu %" G_GUINT64_FORMAT " ", child->node, child->spec->level,
                     fit->halted_by != NULL, fit->children, fit->memory_bytes);
-    if (fit->rules != NULL) {
+    const Brood__Image *image = fit->rules != NULL ? fit->rules->image : NULL;
+    if (image != NULL) g_string_append_printf(key, "image %s ", image->architecture ?: "");
+    if (fit->rules != NULL && fit->rules->placement != NULL) {
         size_t size;
         g_autofree uint8_t *packed = message_pack(&fit->rules->placement->base, &size);
         g_string_append_len(key, (const char *)packed, (gssize)size);

@@ -489,8 +489,18 @@ bool node_is_too_old(const struct node_record *node, unsigned level)
     return node->registration->spec_level < level;
 }
 
+bool node_has_architecture(const struct node_record *node, const Brood__Image *image)
+{
+    return image->architecture == NULL ||
+           g_strcmp0(node->registration->arch, image->architecture) == 0;
+}
+
 const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec)
 {
+    if (spec->image != NULL && !node_has_architecture(node, spec->image))
+        return "arch == image.architecture";
+    if (spec->image != NULL && node->registration->isolation_obstacle != NULL)
+        return "an image needs a node that can isolate";
     struct constraint parsed;
     for (size_t i = 0; spec->placement != NULL && i < spec->placement->n_require; i++) {
         if (!constraint_parse(spec->placement->require[i], &parsed) ||

@@ -430,7 +430,9 @@ const char *node_refuses_child(const struct node_record *node, const struct chil
 /* Whether its agent would ignore a part of a spec of that level. */
 bool node_is_too_old(const struct node_record *node, unsigned level);
 
-/* The entry of placement.require that the node does not meet; NULL: it meets all. */
+bool node_has_architecture(const struct node_record *node, const Brood__Image *image);
+/* The entry of placement.require that the node does not meet, or a static text about what the
+ * spec's image needs; NULL: it meets all. */
 const char *node_unmet_constraint(const struct node_record *node, const Brood__ChildSpec *spec);
 
 /* The nodes that a child keeps apart from by its placement.apart_from: node → the entry that

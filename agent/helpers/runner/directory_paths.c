@@ -65,6 +65,11 @@ char *directory_path(const struct exec_context *context, const Brood__Directory 
     return directory_part_path(context, directory, directory->path);
 }
 
+char *directory_path_in_image(const Brood__Directory *directory)
+{
+    return g_build_filename("/", types[directory->type].base, directory->path, NULL);
+}
+
 /* ---------------------------------------------------------------- walking down a path */
 
 enum if_missing { MISSING_FAILS, MISSING_IS_CREATED, MISSING_ENDS_WALK };
@@ -268,9 +273,10 @@ static bool spec_sets_variable(const struct exec_context *context, const char *n
 static void export_paths(struct exec_context *context, Brood__Directory__Type type)
 {
     g_autoptr(GString) paths = g_string_new(NULL);
-    EACH_REPEATED (const Brood__Directory, directory, context->spec, directories) {
+    EACH_REPEATED (const Brood__Directory, directory, context->request->spec, directories) {
         if (directory->type != type) continue;
-        g_autofree char *path = directory_path(context, directory);
+        g_autofree char *path = context->spec->image != NULL ? directory_path_in_image(directory)
+                                                             : directory_path(context, directory);
         g_string_append_printf(paths, ":%s", path);
     }
     if (paths->len == 0 || spec_sets_variable(context, types[type].variable)) return;

@@ -16,22 +16,21 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* Each takes the node's text, which it may change, and returns the child's, for g_free. */
-static char *edit_passwd(const struct exec_context *context, char *text)
+char *etc_edit_passwd(const struct exec_context *context, char *text)
 {
     uint32_t id = context->request->uid;
     g_autofree char *name = dynamic_user_name(id);
     return g_strdup_printf("%s\n%s:x:%u:%u:%s:%s:/bin/sh\n", g_strchomp(text), name, id, id, name,
-                           ISOLATION_DATA_PATH);
+                           isolation_data_path(context->spec));
 }
 
-static char *edit_group(const struct exec_context *context, char *text)
+char *etc_edit_group(const struct exec_context *context, char *text)
 {
     g_autofree char *name = dynamic_user_name(context->request->gid);
     return g_strdup_printf("%s\n%s:x:%u:\n", g_strchomp(text), name, context->request->gid);
 }
 
-static char *edit_resolv_conf(const struct exec_context *context, char *text)
+char *etc_edit_resolv_conf(const struct exec_context *context, char *text)
 {
     return spec_has_private_network(context->spec) ? resolv_conf_for_private_network(text)
                                                    : g_strdup(text);
@@ -41,13 +40,12 @@ static const struct etc_file {
     const char *path, *copy;
     char *(*edit)(const struct exec_context *context, char *text);
 } files[] = {
-    {"/etc/passwd", ISOLATION_DIRECTORY "/passwd", edit_passwd},
-    {"/etc/group", ISOLATION_DIRECTORY "/group", edit_group},
-    {"/etc/resolv.conf", ISOLATION_DIRECTORY "/resolv.conf", edit_resolv_conf},
+    {"/etc/passwd", ISOLATION_DIRECTORY "/passwd", etc_edit_passwd},
+    {"/etc/group", ISOLATION_DIRECTORY "/group", etc_edit_group},
+    {"/etc/resolv.conf", ISOLATION_DIRECTORY "/resolv.conf", etc_edit_resolv_conf},
 };
 
-/* Readers of an earlier copy keep that one. Returns false with errno. */
-static bool write_new_file(const char *path, const char *text)
+bool etc_file_write(const char *path, const char *text)
 {
     unlink(path);
     autoclose int file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0644);
@@ -64,14 +62,14 @@ static bool cover_with_copy(const struct exec_context *context, const struct etc
     if (!g_file_get_contents(original, &text, NULL, NULL)) return false;
     g_autofree char *edited = file->edit(context, text);
     if (access(file->path, F_OK) == 0) {
-        if (!write_new_file(file->copy, edited)) return false;
+        if (!etc_file_write(file->copy, edited)) return false;
         return mount(file->copy, file->path, NULL, MS_BIND, NULL) == 0;
     }
     /* The file is a link to a place that the child does not see, such as the node's /run. */
     g_autofree char *target = g_file_read_link(original, NULL);
     if (target == NULL) return true;
     g_autofree char *parent = g_path_get_dirname(target);
-    return g_mkdir_with_parents(parent, 0755) == 0 && write_new_file(target, edited);
+    return g_mkdir_with_parents(parent, 0755) == 0 && etc_file_write(target, edited);
 }
 
 static bool cover(const struct exec_context *context, const struct etc_file *file)

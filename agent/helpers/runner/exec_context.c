@@ -1,16 +1,33 @@
 #include "agent/helpers/runner/exec_context.h"
+#include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
+#include "lib/model/spec/spec.h"
 #include "lib/model/spec/variables.h"
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/openat2.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <unistd.h>
+
+/* Those directories are not on the node, so only image_root.c is concerned with them. */
+static const Brood__ChildSpec *without_scratch(const Brood__ChildSpec *spec)
+{
+    if (spec->image == NULL) return spec;
+    Brood__ChildSpec *rest = g_memdup2(spec, sizeof *spec);
+    rest->directories = g_new(Brood__Directory *, spec->n_directories);
+    rest->n_directories = 0;
+    EACH_REPEATED (Brood__Directory, directory, spec, directories)
+        if (!directory_is_scratch(spec, directory))
+            rest->directories[rest->n_directories++] = directory;
+    return rest;
+}
 
 void exec_context_open(struct exec_context *context, const Brood__RunnerRequest *request)
 {
     *context = (struct exec_context){.request = request,
-                                     .spec = request->spec,
+                                     .spec = without_scratch(request->spec),
                                      .variables = variables_new(),
                                      .outside = {-1, -1},
                                      .directory_locks = -1,
@@ -72,4 +89,14 @@ char *exec_context_read_file(const char *path, size_t size_max)
     g_autofree char *text = g_malloc0(size_max + 1);
     ssize_t size = read(file, text, size_max);
     return size >= 0 ? g_steal_pointer(&text) : NULL;
+}
+
+char *exec_context_read_below(int root, const char *path, size_t size_max)
+{
+    struct open_how how = {.flags = O_PATH | O_CLOEXEC,
+                           .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
+    autoclose int file = (int)syscall(SYS_openat2, root, path, &how, sizeof how);
+    if (file < 0) return NULL;
+    g_autofree char *same = g_strdup_printf("/proc/self/fd/%d", file);
+    return exec_context_read_file(same, size_max);
 }

@@ -11,6 +11,8 @@
 
 /* In the sandbox of an isolated child. Only root can enter it. */
 #define ISOLATION_DIRECTORY SANDBOX_AGENT_DIRECTORY "/runner"
+/* There, the files of its image, as the node has unpacked them. */
+#define IMAGE_FILES ISOLATION_DIRECTORY "/image"
 
 /* A mount namespace and a root directory in it, as descriptors. */
 struct view {
@@ -27,7 +29,7 @@ struct private_tmp {
 
 struct exec_context {
     const Brood__RunnerRequest *request;
-    const Brood__ChildSpec *spec;
+    const Brood__ChildSpec *spec; /* the request's, without scratch directories */
     GHashTable *variables; /* name → value; with the node's paths, and without those of env_files */
     struct view outside;   /* outside the sandbox; -1: no sandbox, or it cannot be left */
     int directory_locks;   /* its claims on directories; -1: it has none */
@@ -43,6 +45,7 @@ struct exec_context {
     int mount_changes;        /* has POLLPRI when etc_files_cover may have work; else -1 */
     struct rlimit open_files; /* of the child, with `warden` */
     uint64_t file_size_limit; /* the soft RLIMIT_FSIZE of a new process; UINT64_MAX: none */
+    GArray *image_mounts;     /* from image_root_begin until image_root_make */
 };
 
 /* exec_context.c. Borrows `request`, and lasts as long as the process. */
@@ -58,12 +61,16 @@ bool exec_context_fail(struct start_failure *failure, const char *format, ...) G
 char *exec_context_agent_directory(const struct exec_context *context);
 /* The text of a regular file of at most `size_max` bytes, for g_free. NULL with errno. */
 char *exec_context_read_file(const char *path, size_t size_max);
+/* The same for a path whose links are resolved as if the directory `root` were the root. */
+char *exec_context_read_below(int root, const char *path, size_t size_max);
 
 /* directory_paths.c. Decides where the directories are. Sets RUNTIME_DIRECTORY and the related
  * variables, unless the spec does. It may be repeated until the directories are made. */
 void directories_locate(struct exec_context *context);
 /* The absolute path of one of the spec's directories, for g_free. */
 char *directory_path(const struct exec_context *context, const Brood__Directory *directory);
+/* Where a child with an image finds the directory, for g_free. */
+char *directory_path_in_image(const Brood__Directory *directory);
 
 /* directories.c */
 /* For a key: sets aside the directories that a deleted key of the same name has left, and brings
@@ -90,6 +97,18 @@ void sandbox_remove(const struct exec_context *context);
  * failure, only sandbox_leave restores its own. */
 bool isolated_root_enter(const struct exec_context *context, struct start_failure *failure);
 
+/* image_root.c, for a child with an image. Its runner stays in the sandbox of isolated_root.c. */
+void image_root_begin(struct exec_context *context);
+/* Lets the child find the sandbox's `source`, which has no links, at `path`. */
+void image_root_add(const struct exec_context *context, const char *source, const char *path);
+/* Builds the child's root. Call it once, when the sandbox has all its mounts. */
+bool image_root_make(struct exec_context *context, struct start_failure *failure);
+/* Moves a new process there. From then on every path is hostile, so the process must call nothing
+ * that loads code or settings, such as NSS. */
+bool image_root_enter(struct start_failure *failure);
+/* As exec_context_read_file, for a path of the child. */
+char *image_root_read_file(const char *path, size_t size_max);
+
 /* isolate.c, for an isolated child. Its runner calls isolation_begin, private_network_open and
  * sandbox_make, in this order. */
 bool isolation_begin(struct exec_context *context, struct start_failure *failure);
@@ -106,6 +125,12 @@ bool isolation_filter_calls(const struct exec_context *context, struct start_fai
 
 /* etc_files.c. Covers those of the files that are not covered. Call it in the sandbox. */
 bool etc_files_cover(const struct exec_context *context, struct start_failure *failure);
+/* Each takes a file's text, which it may change, and returns the child's, for g_free. */
+char *etc_edit_passwd(const struct exec_context *context, char *text);
+char *etc_edit_group(const struct exec_context *context, char *text);
+char *etc_edit_resolv_conf(const struct exec_context *context, char *text);
+/* Replaces the file; readers of the earlier one keep that. Returns false with errno. */
+bool etc_file_write(const char *path, const char *text);
 
 /* execute.c. Turns the calling process into `hook`, or into the spec's command if that is NULL. It
  * dies with `parent`. `main_pid` is 0 while there is no main process. Returns only if it fails. */

@@ -248,7 +248,12 @@ static bool enter_as_user(const struct exec_context *context, const char *direct
                           const struct warden_start *start, pid_t parent, enum warden_step *step)
 {
     static const struct warden_start same_user = {.set_user = 0};
-    if (spawn_become_user(start, directory, parent, step) && is_in_own_tree()) return true;
+    bool is_entered = spawn_become_user(start, directory, parent, step);
+    /* An image may name a working directory below BROOD_DATA_DIR or /tmp, which begin empty. */
+    if (!is_entered && *step == WARDEN_STEP_DIRECTORY && errno == ENOENT &&
+        context->spec->image != NULL && g_mkdir_with_parents(directory, 0777) == 0)
+        is_entered = spawn_become_user(&same_user, directory, parent, step);
+    if (is_entered && is_in_own_tree()) return true;
     if (*step != WARDEN_STEP_DIRECTORY || !context->is_cleaning_up) return false;
     exec_context_log("cannot enter working directory '%s': %s; after_stop runs in " INERT_DIRECTORY,
                      directory, g_strerror(errno));
@@ -272,6 +277,10 @@ static bool become(const struct exec_context *context, const Brood__ChildSpec *s
     if (privileges != BROOD__PRIVILEGES__FULL && spec_is_isolated(spec)) {
         if (!isolation_limit_files(context, failure)) return false;
     }
+    if (spec->image != NULL) {
+        g_assert(start.set_user && start.uid != 0); /* see isolation_check */
+        if (!image_root_enter(failure)) return false;
+    }
     /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);
     if (!enter_as_user(context, spec->cwd, &start, parent, &step)) {
@@ -280,6 +289,14 @@ static bool become(const struct exec_context *context, const Brood__ChildSpec *s
     }
     if (privileges == BROOD__PRIVILEGES__FULL) return true;
     return set_privileges(context, failure);
+}
+
+/* After ENOENT: what the command lacks, if it exists itself. For g_free; or NULL. */
+static char *find_missing_interpreter(const struct exec_context *context, const char *command)
+{
+    g_setenv("PATH", g_hash_table_lookup(context->variables, "PATH") ?: "", TRUE);
+    g_autofree char *path = g_find_program_in_path(command);
+    return path != NULL ? interpreter_find_missing(".", path) : NULL;
 }
 
 struct start_failure exec_context_execute(struct exec_context *context, const Brood__Hook *hook,
@@ -314,7 +331,7 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
     if (!become(context, &spec, hook, parent, &failure)) return failure;
     spawn_exec(arguments, variables);
     int error = errno;
-    g_autofree char *missing = error == ENOENT ? interpreter_find_missing(".", arguments[0]) : NULL;
+    g_autofree char *missing = error == ENOENT ? find_missing_interpreter(context, arguments[0]) : NULL;
     failure = missing != NULL ? start_failure_of_missing(&spec, missing)
                               : start_failure_from_warden(&spec, WARDEN_STEP_EXEC, error);
     failure.not_found = error == ENOENT || error == ENOTDIR;

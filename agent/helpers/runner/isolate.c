@@ -48,6 +48,7 @@ bool isolation_begin(struct exec_context *context, struct start_failure *failure
         setrlimit(RLIMIT_NOFILE, &(struct rlimit){files->rlim_max, files->rlim_max});
     Brood__Limits limits = spec_limits(context->spec);
     if (limits.has_nofile) *files = (struct rlimit){limits.nofile, limits.nofile};
+    if (context->spec->image != NULL) image_root_begin(context);
     return true;
 }
 
@@ -72,8 +73,12 @@ bool isolation_finish(struct exec_context *context, struct start_failure *failur
             return exec_context_fail(failure, "isolation: cannot mount '/sys'");
     }
     if (!mount_kernel_file_systems(failure)) return false;
-    if (!etc_files_cover(context, failure)) return false;
-    context->mount_changes = proc_open(PROC_SELF, "mountinfo", O_RDONLY);
+    if (context->spec->image != NULL) {
+        if (!image_root_make(context, failure)) return false;
+    } else {
+        if (!etc_files_cover(context, failure)) return false;
+        context->mount_changes = proc_open(PROC_SELF, "mountinfo", O_RDONLY);
+    }
     if (mkdir(READY_MARK, 0700) == 0) return true;
     return exec_context_fail(failure, "isolation: cannot create " READY_MARK);
 }

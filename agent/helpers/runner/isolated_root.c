@@ -149,6 +149,16 @@ static bool add_tree(struct plan *plan, const char *source, const char *path, en
     return true;
 }
 
+/* If the child has an image, and the plan has got a tree since it had `count` places, lets the
+ * child find that tree at `path`. It is copied from the finished sandbox, so that brood's own
+ * directories in it are covered. */
+static void pass_to_image(const struct plan *plan, guint count, const char *path)
+{
+    if (plan->context->spec->image == NULL || plan->places->len == count) return;
+    const struct place *last = &g_array_index(plan->places, struct place, plan->places->len - 1);
+    if (last->tree >= 0) image_root_add(plan->context, last->path, path);
+}
+
 static void add_named(struct plan *plan, const char *path)
 {
     char *real = realpath(path, NULL);
@@ -211,15 +221,21 @@ static bool show(struct plan *plan, const char *given, enum kind kind, bool if_u
     return add_tree(plan, found.source, found.path, kind);
 }
 
-static bool add_path(struct plan *plan, const char *path, enum kind kind)
+/* A child with an image finds it at `path_in_image`. */
+static bool add_path(struct plan *plan, const char *path, enum kind kind, const char *path_in_image)
 {
-    return show(plan, path, kind, false) || fail_to_mount(plan, path);
+    guint count = plan->places->len;
+    if (!show(plan, path, kind, false)) return fail_to_mount(plan, path);
+    pass_to_image(plan, count, path_in_image);
+    return true;
 }
 
 /* In a directory that keys share, one of them could otherwise stop all others from starting. */
 static bool add_listed_path(struct plan *plan, const char *path, enum kind kind)
 {
+    guint count = plan->places->len;
     if (show(plan, path, kind, false)) {
+        pass_to_image(plan, count, path);
         add_named(plan, path);
         return true;
     }
@@ -357,6 +373,30 @@ static bool add_own(struct plan *plan, const char *source, const char *path, enu
     return add_tree(plan, real, path, kind) || fail_to_mount(plan, source);
 }
 
+/* The same for one that a child with an image finds at `path_in_image`. */
+static bool give_own(struct plan *plan, const char *source, const char *path, enum kind kind,
+                     const char *path_in_image)
+{
+    guint count = plan->places->len;
+    if (!add_own(plan, source, path, kind)) return false;
+    pass_to_image(plan, count, path_in_image);
+    return true;
+}
+
+static bool give_read_only(struct plan *plan, const char *source, const char *path)
+{
+    return give_own(plan, source, path, READ_ONLY, path);
+}
+
+static bool add_image(struct plan *plan)
+{
+    g_autofree char *folder = image_folder(plan->context->spec);
+    if (folder == NULL) return true;
+    g_autofree char *agent = exec_context_agent_directory(plan->context);
+    g_autofree char *source = g_build_filename(agent, ARTIFACTS_DIRECTORY, folder, NULL);
+    return add_own(plan, source, IMAGE_FILES, READ_ONLY);
+}
+
 /* The agent replaces the file, so a mount of the file itself would keep its old content. */
 static bool add_directory_of(struct plan *plan, const char *name)
 {
@@ -364,7 +404,7 @@ static bool add_directory_of(struct plan *plan, const char *name)
     g_autofree char *source = g_path_get_dirname(variable(plan, name));
     g_autofree char *last = g_path_get_basename(source);
     g_autofree char *path = g_build_filename(SANDBOX_AGENT_DIRECTORY, last, NULL);
-    return add_own(plan, source, path, READ_ONLY);
+    return give_read_only(plan, source, path);
 }
 
 static bool add_libraries(struct plan *plan)
@@ -374,22 +414,24 @@ static bool add_libraries(struct plan *plan)
         return true;
     g_autofree char *agent = exec_context_agent_directory(plan->context);
     g_autofree char *source = g_build_filename(agent, LIBRARIES_DIRECTORY, NULL);
-    return add_own(plan, source, SANDBOX_AGENT_DIRECTORY "/" LIBRARIES_DIRECTORY, READ_ONLY);
+    return give_read_only(plan, source, SANDBOX_AGENT_DIRECTORY "/" LIBRARIES_DIRECTORY);
 }
 
 static bool add_own_files(struct plan *plan)
 {
     const Brood__RunnerRequest *request = plan->context->request;
-    if (!add_own(plan, variable(plan, "BROOD_DATA_DIR"), ISOLATION_DATA_PATH, WRITABLE))
+    if (!add_image(plan)) return false;
+    if (!give_own(plan, variable(plan, "BROOD_DATA_DIR"), ISOLATION_DATA_PATH, WRITABLE, isolation_data_path(request->spec)))
         return false;
-    if (!add_own(plan, variable(plan, "BROOD_ARTIFACTS"), ISOLATION_ARTIFACTS_PATH, READ_ONLY))
+    if (!give_read_only(plan, variable(plan, "BROOD_ARTIFACTS"), ISOLATION_ARTIFACTS_PATH))
         return false;
     if (!add_directory_of(plan, "BROOD_CHANNEL_SOCKET")) return false;
     if (!add_directory_of(plan, "BROOD_TOKEN_FILE") || !add_libraries(plan)) return false;
     /* Otherwise the variable comes from the spec, and could name any file. */
     bool notifies = spec_uses_notify(request->spec) || spec_process(request->spec)->accept_main_pid;
     if (!notifies || request->cleanup_only) return true;
-    return add_path(plan, variable(plan, "NOTIFY_SOCKET"), READ_ONLY);
+    const char *socket = variable(plan, "NOTIFY_SOCKET");
+    return add_path(plan, socket, READ_ONLY, socket);
 }
 
 static bool add_declared_directories(struct plan *plan)
@@ -398,8 +440,9 @@ static bool add_declared_directories(struct plan *plan)
     bool is_added = true;
     for (size_t i = 0; is_added && i < context->spec->n_directories; i++) {
         g_autofree char *path = directory_path(context, context->spec->directories[i]);
+        g_autofree char *in_image = directory_path_in_image(context->spec->directories[i]);
         file_user_select_for(context->request, path);
-        is_added = add_path(plan, path, WRITABLE);
+        is_added = add_path(plan, path, WRITABLE, in_image);
         file_user_select(context->request, false);
     }
     return is_added;
@@ -414,6 +457,7 @@ static bool add_paths_of_spec(struct plan *plan)
         if (!add_listed_path(plan, path, READ_ONLY)) return false;
     EACH_REPEATED (const char, path, sandbox, writable)
         if (!add_listed_path(plan, path, WRITABLE)) return false;
+    if (plan->context->spec->image != NULL) return true; /* it brings its own software */
     for (const char *const *path = sandbox_software_paths; *path != NULL; path++)
         if (!show(plan, *path, READ_ONLY, true) && errno != EACCES)
             return fail_to_mount(plan, *path);

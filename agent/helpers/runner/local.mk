@@ -16,6 +16,7 @@ brood_runner_SOURCES = \
 	agent/helpers/runner/etc_files.c agent/helpers/runner/isolate.c \
 	agent/helpers/runner/file_user.c agent/helpers/runner/file_user.h \
 	agent/helpers/runner/execute.c \
+	agent/helpers/runner/image_root.c \
 	agent/helpers/runner/notify_relay.c \
 	agent/helpers/runner/private_tmp.c \
 	agent/helpers/runner/runner_main.c \

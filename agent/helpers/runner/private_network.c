@@ -132,14 +132,15 @@ static bool open_ports(struct private_network *network, struct start_failure *fa
     return true;
 }
 
-/* A new namespace reserves the low ports, even if the node does not. */
+/* A new namespace reserves the low ports, even if the node does not. Images are built for runtimes
+ * that reserve none, and may listen on one that the spec does not name. */
 static bool unreserve_own_ports(const struct private_network *network)
 {
+    bool is_needed = network->context->spec->image != NULL;
     EACH_REPEATED (const Brood__PortEntry, entry, network->context->spec, ports)
-        if (entry->value != 0 && entry->value < IPPORT_RESERVED)
-            return kernel_file_write(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start",
-                                     "0");
-    return true;
+        if (entry->value != 0 && entry->value < IPPORT_RESERVED) is_needed = true;
+    if (!is_needed) return true;
+    return kernel_file_write(AT_FDCWD, "/proc/sys/net/ipv4/ip_unprivileged_port_start", "0");
 }
 
 /* ---------------------------------------------------------------- allowed ports of the node */

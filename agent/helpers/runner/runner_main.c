@@ -55,9 +55,10 @@ static void enter(struct runner *runner, Brood__RunnerReport__Stage stage)
 
 /* ---------------------------------------------------------------- the main process */
 
-static pid_t read_pid_file(const char *path)
+static pid_t read_pid_file(const Brood__ChildSpec *spec, const char *path)
 {
-    g_autofree char *text = exec_context_read_file(path, PID_FILE_BYTES);
+    g_autofree char *text = spec->image != NULL ? image_root_read_file(path, PID_FILE_BYTES)
+                                                : exec_context_read_file(path, PID_FILE_BYTES);
     return text != NULL ? (pid_t)strtol(text, NULL, 10) : 0;
 }
 
@@ -66,7 +67,7 @@ static bool find_daemon(struct runner *runner)
 {
     const char *path = runner->context.spec->process->pid_file;
     g_autoptr(GArray) pids = descendants_of(getpid());
-    pid_t named = path != NULL ? read_pid_file(path) : 0;
+    pid_t named = path != NULL ? read_pid_file(runner->context.spec, path) : 0;
     EACH_ELEMENT (const pid_t, pid, pids)
         if (path != NULL ? *pid == named : *pid != runner->hook.pid)
             return runner_adopt(runner, *pid);
@@ -614,6 +615,8 @@ static Brood__RunnerRequest *read_request(void)
 int main(void)
 {
     struct runner runner;
+    /* Otherwise g_strerror would load iconv's modules, perhaps from a child's image. */
+    g_setenv("CHARSET", "UTF-8", TRUE);
     const Brood__RunnerRequest *request = read_request();
     if (request == NULL)
         exit_with_error(EXIT_FAILURE, "this program must be started by the brood agent");

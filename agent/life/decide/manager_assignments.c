@@ -142,6 +142,7 @@ static void keep_own_route(const Brood__Assignment *own, Brood__Assignment *assi
 {
     *spec = *assignment->spec;
     spec->isolation = own->spec->isolation;
+    spec->image = own->spec->image;
     spec->expose = own->spec->expose;
     if (spec->expose != NULL && assignment->spec->expose != NULL) {
         *expose = *own->spec->expose;

@@ -28,14 +28,14 @@ static bool is_transient(int error_number)
 
 /* Names the place that was searched, because users expect the directory in which they ran `brood`.
  */
-static struct start_failure from_missing(const char *command, const Brood__ChildSpec *spec)
+static struct start_failure from_missing(const Brood__ChildSpec *spec, const char *command)
 {
-    const char *cwd = spec->cwd;
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
+    const char *cwd = spec->cwd, *place = spec->image != NULL ? " in the image" : "";
     if (strchr(command, '/') == NULL)
-        return start_failure_of(bad, false, "command '%s' not found in PATH", command);
+        return start_failure_of(bad, false, "command '%s' not found in PATH%s", command, place);
     if (command[0] == '/' || command[0] == '$')
-        return start_failure_of(bad, false, "command '%s' not found", command);
+        return start_failure_of(bad, false, "command '%s' not found%s", command, place);
     return start_failure_of(
         bad, false, "command '%.200s' not found in the working directory '%.150s': %s", command,
         cwd != NULL ? cwd : "/",
@@ -43,12 +43,12 @@ static struct start_failure from_missing(const char *command, const Brood__Child
                               : "upload it with 'source: .' in a manifest, or set cwd (--cwd)");
 }
 
-static struct start_failure from_exec(const char *command, const Brood__ChildSpec *spec,
-                                      int error_number)
+static struct start_failure from_exec(const Brood__ChildSpec *spec, int error_number)
 {
+    const char *command = spec->n_command > 0 ? spec->command[0] : "";
     const Brood__ChildStatus__Failure bad = BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND;
     switch (error_number) {
-    case ENOENT: return from_missing(command, spec);
+    case ENOENT: return from_missing(spec, command);
     case EACCES:
         return start_failure_of(bad, false,
                                 "cannot execute command '%s': permission denied (the file is not "
@@ -83,8 +83,8 @@ static struct start_failure from_exec(const char *command, const Brood__ChildSpe
 
 struct start_failure start_failure_of_missing(const Brood__ChildSpec *spec, const char *why)
 {
-    return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false, "command '%s' %s",
-                            spec->command[0], why);
+    return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND, false, "command '%s' %s%s",
+                            spec->command[0], why, spec->image != NULL ? " in the image" : "");
 }
 
 bool start_failure_of_node(const Brood__ChildSpec *spec, bool weak, struct start_failure *failure)
@@ -148,7 +148,7 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
                 g_strconcat("not found", hint_at_sandbox(spec, spec->command[0]), NULL);
             return start_failure_of_missing(spec, text);
         }
-        return from_exec(spec->n_command > 0 ? spec->command[0] : "", spec, error_number);
+        return from_exec(spec, error_number);
     case WARDEN_STEP_USER:
         if (spec->user == NULL)
             return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,

@@ -23,6 +23,42 @@ static bool may_be_due_to_isolation(const char *text, const Brood__ChildSpec *sp
                                       strcasestr(text, "permission denied") != NULL);
 }
 
+/* An entry point that prepares its files as root and then changes its user fails at one of these
+ * steps, or checks its uid first. */
+static bool mentions_root(const char *text)
+{
+    static const char *const phrases[] = {
+        "as root", "be root", "you root", "root privileges", "root user", "superuser", "super-user",
+        "chown",  "changing ownership", "setuid", "setgid", "setresuid", "setresgid", "setgroups", "initgroups", "set groups", "failed switching", "su-exec", "gosu", "sudo:", "su:"};
+    for (size_t i = 0; i < G_N_ELEMENTS(phrases); i++)
+        if (strcasestr(text, phrases[i]) != NULL) return true;
+    return false;
+}
+
+/* Whether the write may have gone to the artifacts, by their path or as the working directory. */
+static bool may_concern_artifacts(const char *text, const Brood__ChildSpec *spec)
+{
+    if (spec->n_artifacts == 0) return false;
+    if (strstr(text, ISOLATION_ARTIFACTS_PATH "/") != NULL) return true;
+    return spec->cwd != NULL && (artifacts_hold_path(spec, spec->cwd) ||
+                                 sandbox_path_is_within(spec->cwd, ISOLATION_ARTIFACTS_PATH));
+}
+
+/* Static. */
+static const char *advise_on_writing(const char *text, const Brood__ChildSpec *spec)
+{
+    bool is_in_artifacts = may_concern_artifacts(text, spec);
+    if (spec->image != NULL && is_in_artifacts)
+        return "the image and /app are read-only: write to $HOME or /tmp, or name the directory in "
+               "image.data_path";
+    if (spec->image != NULL)
+        return "the image is read-only: name the directory in image.data_path to keep its files, or "
+               "in 'directories' for scratch files, or write to $HOME or /tmp";
+    if (is_in_artifacts)
+        return "/app is read-only; an isolated child writes to BROOD_DATA_DIR, /tmp, and sandbox.writable";
+    return "an isolated child writes to BROOD_DATA_DIR, /tmp, and sandbox.writable";
+}
+
 static bool lacks_port_capability(const Brood__ChildSpec *spec)
 {
     if (spec_process(spec)->n_ambient_capabilities > 0) return false;
@@ -39,13 +75,18 @@ static void name_user(char **text, bool always, const char *user, const Brood__C
 {
     if (*text == NULL) return;
     g_autofree char *unseen = sandbox_explain_missing_path(spec, *text);
-    if (unseen == NULL && !always && !mentions_permission(*text)) return;
+    bool needs_root = spec->image != NULL && mentions_root(*text);
+    bool is_known = unseen != NULL || needs_root || may_be_due_to_isolation(*text, spec);
+    if (!is_known && !always && !mentions_permission(*text)) return;
     const char *advice = NULL;
     if (unseen != NULL) advice = unseen;
+    else if (needs_root)
+        advice = "the image seems to need root, but runs only as this user: set 'command' to skip "
+                 "an entry point that changes owners or users, or use an unprivileged variant";
     else if (lacks_port_capability(spec))
         advice = "a port below 1024 may need CAP_NET_BIND_SERVICE in process.ambient_capabilities";
     else if (may_be_due_to_isolation(*text, spec))
-        advice = "an isolated child writes to BROOD_DATA_DIR, /tmp, and sandbox.writable";
+        advice = advise_on_writing(*text, spec);
     *text = g_strdup_printf("%s (the child's user is '%s'%s%s)", *text, user,
                             advice != NULL ? "; " : "", advice != NULL ? advice : "");
     g_ptr_array_add(texts, *text);

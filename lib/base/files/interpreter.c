@@ -54,6 +54,8 @@ char *interpreter_find_missing(const char *directory, const char *command)
     if (memcmp(head, "\177ELF", 4) == 0)
         return g_strdup("requires a dynamic loader (ELF interpreter) that does not exist");
     char *name = find_name(head);
+    if (name == NULL && access("/bin/sh", F_OK) != 0)
+        return g_strdup("has no #! line, and so needs /bin/sh, which does not exist");
     if (name == NULL || access(name, F_OK) == 0) return NULL;
     char *end = name + strlen(name) - 1;
     if (*end == '\r') { /* the kernel treats the CR as part of the name */

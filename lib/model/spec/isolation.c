@@ -26,17 +26,18 @@ bool spec_has_own_user(const Brood__ChildSpec *spec)
 
 bool spec_is_isolated(const Brood__ChildSpec *spec)
 {
-    return spec->isolation != NULL && spec->isolation->enabled;
+    return spec->image != NULL || (spec->isolation != NULL && spec->isolation->enabled);
 }
 
 bool spec_has_private_network(const Brood__ChildSpec *spec)
 {
-    return spec_is_isolated(spec) && spec->isolation->network != NETWORK(HOST);
+    if (!spec_is_isolated(spec)) return false;
+    return spec->isolation == NULL || spec->isolation->network != NETWORK(HOST);
 }
 
 bool isolation_is_wanted(const Brood__ChildSpec *spec, bool is_key)
 {
-    if (spec->isolation != NULL) return spec->isolation->enabled;
+    if (spec->isolation != NULL || spec->image != NULL) return spec_is_isolated(spec);
     return is_key && spec->expose != NULL;
 }
 
@@ -70,6 +71,7 @@ bool registration_is_secured(const Brood__AgentRegistration *node)
 bool isolation_applies(const Brood__ChildSpec *spec, bool is_key,
                        const Brood__AgentRegistration *node)
 {
+    if (spec->image != NULL) return true;
     if (registration_is_secured(node)) return isolation_is_wanted(spec, is_key);
     return spec_is_isolated(spec) && node->isolation_obstacle == NULL;
 }
@@ -82,6 +84,11 @@ bool isolation_replaces_path(const Brood__ChildSpec *spec, const char *path)
     top[1 + strcspn(top + 1, "/")] = '\0';
     return g_str_equal(top, ISOLATION_DATA_PATH) ||
            (spec->n_artifacts > 0 && g_str_equal(top, ISOLATION_ARTIFACTS_PATH));
+}
+
+const char *isolation_data_path(const Brood__ChildSpec *spec)
+{
+    return spec->image != NULL ? spec->image->data_path : ISOLATION_DATA_PATH;
 }
 
 /* ---------------------------------------------------------------- limits */

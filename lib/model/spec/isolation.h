@@ -27,7 +27,7 @@ bool spec_has_own_user(const Brood__ChildSpec *spec);
 
 #define NETWORK(name) BROOD__ISOLATION__NETWORK__##name
 
-/* Whether the spec turns isolation on. In an assignment, the servers have already applied the
+/* Whether the spec turns isolation on, as an image does. In an assignment, the servers have already applied the
  * default, so this tells whether the process is isolated. */
 bool spec_is_isolated(const Brood__ChildSpec *spec);
 /* Whether it is isolated, and does not use the node's network. */
@@ -38,7 +38,7 @@ bool spec_has_private_network(const Brood__ChildSpec *spec);
 bool isolation_is_wanted(const Brood__ChildSpec *spec, bool is_key);
 /* Whether a node with this registration is told to isolate the child. A secured node always is if
  * that is wanted, and fails the start if it cannot. An open node is only if the spec says so
- * explicitly and the node is able to. */
+ * explicitly and the node is able to. A child with an image always is. */
 bool isolation_applies(const Brood__ChildSpec *spec, bool is_key,
                        const Brood__AgentRegistration *node);
 /* Whether the exposed port exists only inside the child's network, wherever it is isolated. */
@@ -65,6 +65,8 @@ bool isolation_check_workload(const Brood__ChildSpec *spec, bool is_on_demand,
 
 /* Whether an isolated child with this spec has its own files at this absolute path. */
 bool isolation_replaces_path(const Brood__ChildSpec *spec, const char *path);
+/* BROOD_DATA_DIR for this isolated child: ISOLATION_DATA_PATH, unless its image has another. */
+const char *isolation_data_path(const Brood__ChildSpec *spec);
 
 /* ---------------------------------------------------------------- limits */
 

@@ -3,7 +3,9 @@
 #include "lib/base/address_range.h"
 #include "lib/base/each.h"
 #include "lib/model/spec/isolation.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
+#include "lib/model/spec/spec_helpers.h"
 #include <string.h>
 
 static bool check_loopback_rule(const Brood__ChildSpec *spec, const struct address_range *rule,
@@ -51,6 +53,53 @@ static bool check_rules(const Brood__ChildSpec *spec, const struct json_path *at
     return true;
 }
 
+static bool check_data_path(const Brood__ChildSpec *spec, const struct json_path *at,
+                            struct fault *fault)
+{
+    static const char *const trees[] = {"/proc", "/sys", "/dev", SANDBOX_AGENT_DIRECTORY, NULL};
+    static const char *const needed[] = {"/", "/etc", "/run", "/tmp", "/var", "/var/tmp", NULL};
+    const char *path = spec->image->data_path;
+    g_autofree char *canonical = g_canonicalize_filename(path, "/");
+    /* A colon would end the field in /etc/passwd. */
+    if (!g_str_equal(path, canonical) || path[1] == '/' || strchr(path, ':') != NULL ||
+        has_control_character(path))
+        return json_path_refuse_key(at, "data_path", fault,
+                                    "'data_path' must be an absolute path such as /var/lib/app, "
+                                    "without '.', '..', ':' or a final '/'");
+    bool is_reserved = g_strv_contains(needed, path);
+    for (const char *const *tree = trees; *tree != NULL; tree++)
+        is_reserved |= sandbox_path_is_within(path, *tree);
+    if (is_reserved)
+        return json_path_refuse_key(at, "data_path", fault,
+                                    "'%.64s' is reserved for the files that brood supplies", path);
+    if (spec->n_artifacts == 0 || !sandbox_path_is_within(path, ISOLATION_ARTIFACTS_PATH))
+        return true;
+    return json_path_refuse_key(at, "data_path", fault,
+                                ISOLATION_ARTIFACTS_PATH " has the artifacts, and is read-only");
+}
+
+static bool check_image(const Brood__ChildSpec *spec, const struct json_path *at,
+                        struct fault *fault)
+{
+    if (spec->isolation != NULL && !spec->isolation->enabled)
+        return json_path_refuse_key(at, "isolation", fault,
+                                    "a child with an image is always isolated");
+    if (spec->user != NULL)
+        return json_path_refuse_key(at, "user", fault,
+                                    "'user' and 'image' cannot be used together, because an "
+                                    "isolated child has a user of its own");
+    struct json_path list = json_path_key(at, "directories");
+    for (size_t i = 0; i < spec->n_directories; i++) {
+        struct json_path item = json_path_index(&list, i);
+        if (spec->directories[i]->preserve)
+            return json_path_refuse_key(&item, "preserve", fault,
+                                        "with an image, a runtime directory is in the child's "
+                                        "memory, and cannot be preserved");
+    }
+    struct json_path image = json_path_key(at, "image");
+    return check_data_path(spec, &image, fault);
+}
+
 bool isolation_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
 {
     if (spec->user_of != NULL && !name_is_valid(spec->user_of))
@@ -58,6 +107,7 @@ bool isolation_check(const Brood__ChildSpec *spec, const struct json_path *at, s
     if (spec->user_of != NULL && spec->user != NULL)
         return json_path_refuse_key(at, "user_of", fault,
                                     "'user_of' and 'user' cannot be used together");
+    if (spec->image != NULL && !check_image(spec, at, fault)) return false;
     const Brood__Isolation *isolation = spec->isolation;
     if (isolation == NULL) return true;
     struct json_path path = json_path_key(at, "isolation");
@@ -83,12 +133,13 @@ static bool check_key_directories(const Brood__ChildSpec *spec, const struct jso
     for (size_t i = 0; i < spec->n_directories; i++) {
         const Brood__Directory *directory = spec->directories[i];
         if (directory->type == BROOD__DIRECTORY__TYPE__CONFIGURATION) continue;
+        if (directory_is_scratch(spec, directory)) continue;
         if (strstr(directory->path, "${BROOD_NAME}") != NULL) continue;
         if (strstr(directory->path, "${BROOD_REPLICA}") != NULL) continue;
         struct json_path item = json_path_index(&list, i);
         return json_path_refuse_key(&item, "path", fault,
                                     "isolated keys cannot share a directory: add ${BROOD_NAME} or "
-                                    "${BROOD_REPLICA} to the path, or set 'isolation: false'");
+                                    "${BROOD_REPLICA} to the path, or %s", spec->image != NULL ? "use 'image.data_path'" : "set 'isolation: false'");
     }
     return true;
 }
@@ -99,7 +150,10 @@ static bool check_listed_paths(const Brood__ChildSpec *spec, const char *field, 
 {
     struct json_path list = json_path_key(at, field);
     for (size_t i = 0; i < count; i++) {
-        if (!isolation_replaces_path(spec, paths[i] + (paths[i][0] == '-'))) continue;
+        g_autofree char *path = g_canonicalize_filename(paths[i] + (paths[i][0] == '-'), "/");
+        if (!isolation_replaces_path(spec, path) &&
+            !sandbox_path_is_within(path, isolation_data_path(spec)))
+            continue;
         struct json_path item = json_path_index(&list, i);
         return json_path_refuse(&item, fault,
                                 "an isolated child has its own files at this path, and cannot see "

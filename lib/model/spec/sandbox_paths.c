@@ -48,6 +48,13 @@ bool sandbox_path_is_reserved(const Brood__ChildSpec *spec, const char *path)
            isolation_replaces_path(spec, path);
 }
 
+bool image_path_is_supplied(const Brood__ChildSpec *spec, const char *path)
+{
+    static const char *const trees[] = {"/proc", "/sys", "/dev", "/tmp", "/var/tmp", SANDBOX_AGENT_DIRECTORY, NULL};
+    return is_within_any(path, trees) || sandbox_path_is_within(path, spec->image->data_path) ||
+           (spec->n_artifacts > 0 && sandbox_path_is_within(path, ISOLATION_ARTIFACTS_PATH));
+}
+
 /* ---------------------------------------------------------------- the program */
 
 static bool is_literal_path(const char *text)
@@ -92,6 +99,7 @@ static void add_directory(GPtrArray *paths, const char *path)
 GPtrArray *sandbox_list_programs(const Brood__ChildSpec *spec)
 {
     GPtrArray *paths = g_ptr_array_new_with_free_func(g_free);
+    if (spec->image != NULL) return paths;
     const Brood__Hooks *hooks = spec_hooks(spec);
     add_files(paths, spec->command, spec->n_command);
     add_hooks(paths, hooks->before_start, hooks->n_before_start);
@@ -191,6 +199,7 @@ bool sandbox_has_programs(const Brood__ChildSpec *running, const Brood__ChildSpe
 
 static void add_unseen(GPtrArray *paths, const Brood__ChildSpec *spec, const char *text)
 {
+    if (spec->image != NULL) return; /* its paths are not the node's */
     g_auto(GStrv) words = g_strsplit_set(text, PATH_DELIMITERS "\n&|", -1);
     for (char **word = words; *word != NULL; word++) {
         if (!is_literal_path(*word) || (*word)[1] == '/') continue; /* the latter is in a URL */

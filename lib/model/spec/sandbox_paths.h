@@ -28,10 +28,14 @@ bool sandbox_path_is_system(const char *path);
  */
 bool sandbox_path_is_reserved(const Brood__ChildSpec *spec, const char *path);
 
+/* Whether a child with an image gets this canonical path from brood, whatever the image has there.
+ * /run and the spec's lists are not counted. */
+bool image_path_is_supplied(const Brood__ChildSpec *spec, const char *path);
+
 /* The paths by which the spec names its program: the absolute paths among the arguments of all its
  * commands, the scripts that those of a shell run, its working directory, and the directories of
  * its PATH. Each directory ends with a slash. A path with a variable is left out, because a visitor
- * may choose the value. For g_ptr_array_unref. */
+ * may choose the value. A spec with an image has none. For g_ptr_array_unref. */
 GPtrArray *sandbox_list_programs(const Brood__ChildSpec *spec);
 
 /* The tree that belongs to one of those paths, which has been made canonical: usually the file's

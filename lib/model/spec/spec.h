@@ -72,6 +72,8 @@ bool spec_ends_with_lease(const Brood__ChildSpec *spec);
  * shared storage or may run twice. */
 Brood__PartitionPolicy spec_partition(const Brood__ChildSpec *spec);
 
+/* Whether the directory exists only in the memory of a child with an image, and not on its node. */
+bool directory_is_scratch(const Brood__ChildSpec *spec, const Brood__Directory *directory);
 /* Whether it is a state directory on the node's own storage. */
 bool directory_is_local_state(const Brood__Directory *directory);
 /* Whether the spec has such a directory. */

@@ -63,11 +63,17 @@ bool spec_needs_runner(const Brood__ChildSpec *spec)
            spec_is_isolated(spec) || (spec->user == NULL && artifacts_are_cwd(spec));
 }
 
+bool directory_is_scratch(const Brood__ChildSpec *spec, const Brood__Directory *directory)
+{
+    return spec->image != NULL && directory->type != BROOD__DIRECTORY__TYPE__STATE &&
+           directory->type != BROOD__DIRECTORY__TYPE__CONFIGURATION;
+}
+
 bool spec_needs_cleanup(const Brood__ChildSpec *spec)
 {
     for (size_t i = 0; i < spec->n_directories; i++)
         if (spec->directories[i]->type == BROOD__DIRECTORY__TYPE__RUNTIME &&
-            !spec->directories[i]->preserve)
+            !spec->directories[i]->preserve && spec->image == NULL)
             return true;
     /* The temporary files of an isolated child are in memory, and end with it. */
     return spec_hooks(spec)->n_after_stop > 0 ||
@@ -161,6 +167,11 @@ static bool is_group(const char *name)
 static bool is_capability(const char *name)
 {
     return capability_from_name(name) >= 0;
+}
+
+static bool is_port_capability(const char *name)
+{
+    return g_str_equal(name, "CAP_NET_BIND_SERVICE");
 }
 
 /* A colon separates the paths in RUNTIME_DIRECTORY. */
@@ -310,6 +321,36 @@ static bool check_hooks(struct hook_list list, const struct json_path *spec, str
     return true;
 }
 
+/* With privileges, a command would give the node to the image's programs. Outside of the sandbox,
+ * the image would still choose its environment, such as LD_PRELOAD. */
+static bool check_unprivileged(Brood__Privileges privileges, const struct json_path *at,
+                               struct fault *fault)
+{
+    if (privileges == BROOD__PRIVILEGES__USER) return true;
+    return json_path_refuse_key(at, "privileges", fault,
+                                "the commands of a child with an image run only as its own user");
+}
+
+static bool check_image_privileges(const Brood__ChildSpec *spec, const struct json_path *at,
+                                   struct fault *fault)
+{
+    for (size_t i = 0; i < HOOK_LISTS; i++) {
+        struct hook_list list = hook_list(spec, i);
+        struct json_path parent = json_path_key(at, list.parent);
+        struct json_path hooks = json_path_key(&parent, list.key);
+        for (size_t j = 0; j < list.count; j++) {
+            struct json_path item = json_path_index(&hooks, j);
+            if (!check_unprivileged(list.items[j]->privileges, &item, fault)) return false;
+        }
+    }
+    const Brood__Process *process = spec_process(spec);
+    struct json_path in_process = json_path_key(at, "process");
+    if (!check_unprivileged(process->privileges, &in_process, fault)) return false;
+    return check_each(process->ambient_capabilities, process->n_ambient_capabilities,
+                      is_port_capability, "allowed with an image; only CAP_NET_BIND_SERVICE is",
+                      "ambient_capabilities", &in_process, fault);
+}
+
 static bool check_reload(const Brood__ChildSpec *spec, const struct json_path *parent,
                          struct fault *fault)
 {
@@ -338,6 +379,7 @@ bool check_daemon(const Brood__ChildSpec *spec, const struct json_path *at, stru
     if (!check_directories(spec, at, fault)) return false;
     if (!check_attributes(spec, at, fault)) return false;
     if (!check_sandbox(spec_sandbox(spec), at, fault)) return false;
+    if (spec->image != NULL && !check_image_privileges(spec, at, fault)) return false;
     Brood__ChildSpec given = *spec;
     given.n_artifacts = 0; /* a runner does not get them */
     size_t size = brood__child_spec__get_packed_size(&given);
