@@ -27,6 +27,7 @@ from tests.bench import failover_figures  # noqa: F401
 from tests.bench import file_figures  # noqa: F401
 from tests.bench import fleet_figures  # noqa: F401
 from tests.bench import hold_figures  # noqa: F401
+from tests.bench import image_figures  # noqa: F401
 from tests.bench import instruction_figures  # noqa: F401
 from tests.bench import key_figures  # noqa: F401
 from tests.bench import memory_figures  # noqa: F401

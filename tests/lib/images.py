@@ -12,6 +12,7 @@ import io
 import json
 import os
 import platform
+import re
 import shutil
 import stat
 import subprocess
@@ -139,6 +140,13 @@ def busybox_layer():
         "usr/bin": directory(),
         "usr/bin/env": symlink("/bin/env"),
     }
+
+
+def with_libraries(path, name):
+    """A layer that has this machine's program under `name`, and the libraries that it needs."""
+    libraries = re.findall(r"(/\S+) \(", subprocess.check_output(["ldd", path], text=True))
+    sources = {name: path} | {library[1:]: library for library in libraries}
+    return {key: file(Path(source).read_bytes(), 0o755) for key, source in sources.items()}
 
 
 def busybox_image(layout, files=None, config=None, **options):

@@ -1,6 +1,7 @@
 """Performs the operator's actions. The common requests are written twice, as a command and as an
 HTTP request. files.py adds saved files, and faults.py what happens to machines."""
 
+import hashlib
 import json
 import pathlib
 import shlex
@@ -8,6 +9,7 @@ import time
 import typing
 import uuid
 
+from tests.lib import images
 from tests.lib.harness import DEADLINE_S, wait_until
 from tests.system.product.fleet import is_accepted
 from tests.system.product.model import (
@@ -227,6 +229,9 @@ class Driver:
             manifest["update"] = {"max_parallel": 8, "stable_ms": 0}
         if service.artifact:
             manifest["artifacts"] = [{"blob": service.artifact, "to": "file"}]
+        if service.image:
+            manifest["image"] = {"blob": service.image, "data_path": "/var/lib/recorder"}
+            manifest["command"][0] = "recorder"
         return json.dumps(manifest)
 
     # ------------------------------------------------------------ releases
@@ -520,6 +525,13 @@ class Driver:
     def push(self, text):
         self.fleet.write("artifact", text)
         return self.cli(["artifact", "push", "artifact"])
+
+    def push_image(self):
+        """Pushes an image of the recorder and its libraries, and returns the checksum."""
+        archive = images.layer(images.with_libraries(self.recorder, "bin/recorder"))
+        pathlib.Path(self.fleet.workspace, "image.tar").write_bytes(archive)
+        self.admin.brood("artifact", "push", "image.tar")
+        return hashlib.sha256(archive).hexdigest()
 
     def try_token(self, name):
         """Creates a token and revokes it. Every server must learn of both changes."""

@@ -47,6 +47,7 @@ class Service(typing.NamedTuple):
     is_hurried: bool = False  # it has an update policy that does not wait
     artifact: str | None = None  # the checksum of a pushed file
     has_source: bool = False  # it runs in an uploaded directory
+    image: str | None = None  # the checksum of a pushed image that has the program
 
 
 class Target(typing.NamedTuple):

@@ -121,6 +121,18 @@ def release_an_artifact(model, dice):
     yield Step(brood("artifact rm", used), "refused")
 
 
+@operation(Kind.KEYS)
+def release_an_image(model, dice):
+    """The keys keep their files, although these appear at another path."""
+    if model.faults:  # a push needs its servers, and a download needs room
+        return
+    name = dice.choice([each for each in SERVICES if each != COUNTER])
+    image = yield call("push_image")
+    yield deploy_service(model, name, image=image, is_hurried=True)
+    yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
+    yield deploy_service(model, name, image=None)
+
+
 # ---------------------------------------------------------------- whole services
 
 
