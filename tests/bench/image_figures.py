@@ -4,7 +4,7 @@ import hashlib
 import os
 import pathlib
 import re
-import sysconfig
+import subprocess
 import tarfile
 import time
 
@@ -50,6 +50,13 @@ def wake_ms(cluster, service):
     return (time.perf_counter() - began) * 1000
 
 
+def cpu_ms(pid):
+    """The CPU time of a key's program and of its runner, which a busy machine hardly changes."""
+    runner = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[1]
+    paths = [pathlib.Path(f"/proc/{each}/schedstat") for each in (pid, runner)]
+    return sum(int(path.read_text(encoding="ascii").split()[0]) for path in paths) / 1e6
+
+
 def program_kib(pid, kind):
     """Adds up the pages of the process's executable code that smaps lists under this name."""
     maps = pathlib.Path(f"/proc/{pid}/smaps").read_text(encoding="utf-8")
@@ -63,13 +70,15 @@ def compare_wakes(cluster, name, command, image):
     deploy(cluster, f"{name}-host", isolation=True, command=command, **fields)
     inside = [f"/usr/bin/{os.path.basename(command[0])}", *command[1:]]
     deploy(cluster, f"{name}-image", image=image, command=inside, **fields)
-    times = {"host": [], "image": []}
+    times, costs = {"host": [], "image": []}, {"host": [], "image": []}
     for root in times:
         call(cluster, f"{name}-{root}", "one")
     for _ in range(WAKES):
         for root, series in times.items():
             series.append(wake_ms(cluster, f"{name}-{root}"))
+            costs[root].append(cpu_ms(cluster.wait_state(f"{name}-{root}/one", "running")["pid"]))
     for root, series in times.items():
+        report(f"wake_{name}_from_{root}_cpu", median(costs[root]), "ms")
         report(f"wake_{name}_from_{root}", median(series), "ms")
 
 
@@ -83,7 +92,8 @@ def image_figures(bench):
         counter = str(cluster.public_copy(os.path.join(bench.options.tools, "tests/bench/counter")))
         image = push(bench, cluster, counter)
         compare_wakes(cluster, "c", [counter], image)
-        image = push(bench, cluster, PYTHON, sysconfig.get_path("stdlib"))
+        modules = subprocess.check_output([PYTHON, "-c", "import os; print(os.__file__)"], text=True)
+        image = push(bench, cluster, PYTHON, os.path.dirname(modules))
         compare_wakes(cluster, "python", [PYTHON, "-Sc", WORKER], image)
         # A page that both keys map counts half. With a copy for each key, Pss would equal Rss.
         second = call(cluster, "python-image", "two")

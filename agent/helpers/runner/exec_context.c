@@ -86,9 +86,11 @@ char *exec_context_read_file(const char *path, size_t size_max)
     }
     autoclose int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
     if (file < 0) return NULL;
-    g_autofree char *text = g_malloc0(size_max + 1);
+    g_autofree char *text = g_malloc(size_max + 1);
     ssize_t size = read(file, text, size_max);
-    return size >= 0 ? g_steal_pointer(&text) : NULL;
+    if (size < 0) return NULL;
+    text[size] = '\0';
+    return g_steal_pointer(&text);
 }
 
 char *exec_context_read_below(int root, const char *path, size_t size_max)

@@ -99,13 +99,14 @@ bool isolated_root_enter(const struct exec_context *context, struct start_failur
 
 /* image_root.c, for a child with an image. Its runner stays in the sandbox of isolated_root.c. */
 void image_root_begin(struct exec_context *context);
-/* Lets the child find the sandbox's `source`, which has no links, at `path`. */
+/* Lets the child find the sandbox's `source`, which has no links, at `path`. NULL stands for a new
+ * scratch directory. */
 void image_root_add(const struct exec_context *context, const char *source, const char *path);
 /* Builds the child's root. Call it once, when the sandbox has all its mounts. */
 bool image_root_make(struct exec_context *context, struct start_failure *failure);
 /* Moves a new process there. From then on every path is hostile, so the process must call nothing
  * that loads code or settings, such as NSS. */
-bool image_root_enter(struct start_failure *failure);
+bool image_root_enter(const struct exec_context *context, struct start_failure *failure);
 /* As exec_context_read_file, for a path of the child. */
 char *image_root_read_file(const char *path, size_t size_max);
 

@@ -279,7 +279,7 @@ static bool become(const struct exec_context *context, const Brood__ChildSpec *s
     }
     if (spec->image != NULL) {
         g_assert(start.set_user && start.uid != 0); /* see isolation_check */
-        if (!image_root_enter(failure)) return false;
+        if (!image_root_enter(context, failure)) return false;
     }
     /* Keep capabilities across the change of user. exec drops all but the ambient ones. */
     if (process->n_ambient_capabilities > 0) prctl(PR_SET_KEEPCAPS, 1);

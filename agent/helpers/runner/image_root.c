@@ -7,7 +7,7 @@
  * privileges. */
 #include "agent/helpers/runner/exec_context.h"
 #include "agent/helpers/runner/file_user.h"
-#include "agent/isolation/decide/resolv_conf.h"
+#include "agent/helpers/warden/protocol.h"
 #include "agent/isolation/mount_tree.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
@@ -47,10 +47,12 @@ static void mount_clear(void *data)
 
 static void add_system(const struct exec_context *context)
 {
-    static const char *const shared[] = {"/dev", "/proc", "/sys", "/tmp", "/var/tmp", NULL};
+    static const char *const shared[] = {"/dev", "/proc", "/sys", NULL};
+    static const char *const scratch[] = {"/run", "/tmp", "/var/tmp", NULL};
     for (const char *const *path = shared; *path != NULL; path++)
         image_root_add(context, *path, *path);
-    image_root_add(context, NULL, "/run");
+    for (const char *const *path = scratch; *path != NULL; path++)
+        image_root_add(context, NULL, *path);
     EACH_REPEATED (const Brood__Directory, directory, context->request->spec, directories) {
         if (!directory_is_scratch(context->spec, directory)) continue;
         g_autofree char *path = directory_path_in_image(directory);
@@ -270,27 +272,20 @@ bool image_root_make(struct exec_context *context, struct start_failure *failure
 /* ---------------------------------------------------------------- using it */
 
 /* A link to /proc/self/fd would let the image execute the node's files through the runner's
- * directories, which stay open until the exec has succeeded. */
-static bool close_directories(void)
+ * directories, which would otherwise stay open until the exec has succeeded. */
+static bool close_descriptors(const struct exec_context *context)
 {
-    g_autoptr(GDir) entries = g_dir_open("/proc/self/fd", 0, NULL);
-    if (entries == NULL) return false;
-    g_autoptr(GArray) numbers = g_array_new(FALSE, FALSE, sizeof(int));
-    EACH_FILE_NAME (name, entries) {
-        int number = atoi(name);
-        g_array_append_val(numbers, number);
-    }
-    g_clear_pointer(&entries, g_dir_close);
-    EACH_ELEMENT (const int, number, numbers) {
-        struct stat status;
-        if (fstat(*number, &status) == 0 && S_ISDIR(status.st_mode)) close(*number);
-    }
-    return true;
+    int kept = context->runner_socket;
+    int flags = fcntl(WARDEN_CHANNEL_FD, F_GETFD);
+    if (kept != WARDEN_CHANNEL_FD && flags > 0) close(WARDEN_CHANNEL_FD); /* it is no channel */
+    const int first = WARDEN_CHANNEL_FD + 1;
+    if (kept > first && close_range(first, (unsigned)kept - 1, 0) != 0) return false;
+    return close_range((unsigned)MAX(first, kept + 1), ~0u, 0) == 0;
 }
 
-bool image_root_enter(struct start_failure *failure)
+bool image_root_enter(const struct exec_context *context, struct start_failure *failure)
 {
-    if (close_directories() && chdir(ROOT) == 0 && chroot(".") == 0) return true;
+    if (close_descriptors(context) && chdir(ROOT) == 0 && chroot(".") == 0) return true;
     return exec_context_fail(failure, "cannot enter the image");
 }
 

@@ -32,7 +32,9 @@ static bool mentions_root(const char *text)
         "chown",  "changing ownership", "setuid", "setgid", "setresuid", "setresgid", "setgroups", "initgroups", "set groups", "failed switching", "su-exec", "gosu", "sudo:", "su:"};
     for (size_t i = 0; i < G_N_ELEMENTS(phrases); i++)
         if (strcasestr(text, phrases[i]) != NULL) return true;
-    return false;
+    /* Unlike EACCES, EPERM is rarely about a file's mode. The filter's denials are explained. */
+    if (strstr(text, "the sandbox denied") != NULL) return false;
+    return strcasestr(text, "operation not permitted") != NULL;
 }
 
 /* Whether the write may have gone to the artifacts, by their path or as the working directory. */

@@ -21,6 +21,10 @@ pytestmark = [
     pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1),
 ]
 SLEEP = ["sleep", "1000"]
+ON_OVERLAY = """mkdir -p "$0"; mount -t tmpfs none "$0"; mkdir "$0/lower" "$0/upper" "$0/work"
+    mount -t overlay -o "lowerdir=$0/lower,upperdir=$0/upper,workdir=$0/work" none "$0"
+    exec "$@"
+"""
 
 
 def push(cluster, entries):
@@ -140,7 +144,7 @@ def test_links_in_an_image_redirect_nothing(cluster, target):
 
 
 def test_the_runner_takes_nothing_from_the_image(cluster):
-    """The links stand for a program that the image would run through the runner's descriptors."""
+    """Also, the image cannot run a program of the node through the runner's descriptors."""
     tool = pathlib.Path(cluster.public_directory(), "tool")
     tool.write_bytes(pathlib.Path("/bin/busybox").read_bytes())
     tool.chmod(0o755)
@@ -160,6 +164,7 @@ def test_the_runner_takes_nothing_from_the_image(cluster):
     deploy(cluster, "odd", image, env_files=[str(settings)], process=process, command=command)
     seen = shell(cluster, "odd", "echo $SOURCE $(id -G | cut -d ' ' -f 2) $(wc -l </etc/passwd)")
     assert seen == "node 1 2"
+    assert "node" not in shell(cluster, "odd", f"cat {settings} || true")
     runner = cluster.child("odd")["pid"]
     assert not os.path.exists(f"/proc/{runner_of(runner)}/root/fd3")
     path = {"PATH": ":".join(f"/fd{n}" for n in range(3, 40))}
@@ -250,7 +255,8 @@ def test_an_image_runs_only_on_a_node_that_can_isolate_it(cluster):
         for command in "diff", "apply":
             done = cluster.run(command, "-f", "-", stdin=json.dumps(spec))
             assert done.returncode != 0 and "run the agent as root" in done.stderr
-        start("n2")
+        # As in a container, this agent's directory is on an overlay itself.
+        start("n2", "unshare", "--mount", "sh", "-ec", ON_OVERLAY, cluster.agent_directory("n2"))
         deploy(cluster, "app", image, count=3)
         assert [child["node"] for child in cluster.children()] == ["n2"] * 3
     finally:
