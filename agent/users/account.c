@@ -271,11 +271,11 @@ static void look_up(void *data)
     }
     const char *obstacle = lookup->is_isolated ? node_isolation_obstacle() : NULL;
     if (obstacle != NULL) {
-        lookup->failure = start_failure_of(
-            BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
-            "cannot isolate the child, because %s; %s", obstacle,
-            lookup->has_image ? "an image cannot run without isolation"
-                              : "to run it unprotected, set 'isolation: false'");
+        lookup->failure =
+            start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
+                             "cannot isolate the child, because %s; %s", obstacle,
+                             lookup->has_image ? "an image cannot run without isolation"
+                                               : "to run it unprotected, set 'isolation: false'");
         return;
     }
     lookup->is_found =

@@ -138,7 +138,7 @@ static bool refuse_blob(const Brood__ChildSpec *spec, const char *sum, const cha
 bool check_image_can_run(const struct state *state, const Brood__ChildSpec *spec, const char *field,
                          struct fault *fault)
 {
-    if (spec->image == NULL || state_node_count(state) == 0) return true;
+    if (spec->image == NULL) return true;
     /* The nodes may have changed since, which must not block other changes of the application. */
     const struct workload *current = state_workload(state, spec->name);
     message_autofree Brood__ChildSpec *old =
@@ -153,7 +153,7 @@ bool check_image_can_run(const struct state *state, const Brood__ChildSpec *spec
         if (node->registration->isolation_obstacle == NULL) return true;
         matching = matching ?: node;
     }
-    g_assert(any != NULL);
+    if (any == NULL) return true;
     if (matching == NULL)
         return fault_set(fault, FAULT_CONFLICT, field ?: "/image/architecture",
                          "the image of '%s' is built for %s, and no node has that architecture "

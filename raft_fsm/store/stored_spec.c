@@ -117,10 +117,11 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->hands_off = spec_hands_off(message);
     const Brood__Placement *placement = message->placement;
     spec->apart = placement != NULL && placement->n_apart_from > 0;
-    spec->constrained = message->image != NULL ||
-        (placement != NULL &&
-        (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
-         spec->rare->follows != NULL || placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD));
+    spec->constrained =
+        message->image != NULL ||
+        (placement != NULL && (placement->n_require > 0 || placement->n_prefer > 0 || spec->apart ||
+                               spec->rare->follows != NULL ||
+                               placement->strategy != BROOD__PLACEMENT__STRATEGY__SPREAD));
 }
 
 struct spec *spec_new(const Brood__ChildSpec *message)

@@ -30,7 +30,9 @@ for line in filter(str.strip, open(3)):
 def push(bench, cluster, program, *trees):
     """Makes an image that has a program of this machine in /usr/bin."""
     path = pathlib.Path(bench.directory(), "image.tar")
-    path.write_bytes(images.layer(images.with_libraries(program, f"usr/bin/{os.path.basename(program)}")))
+    path.write_bytes(
+        images.layer(images.with_libraries(program, f"usr/bin/{os.path.basename(program)}"))
+    )
     with tarfile.open(path, "a") as archive:
         for name in "/etc/ld.so.cache", *trees:
             archive.add(name)
@@ -52,7 +54,9 @@ def wake_ms(cluster, service):
 
 def cpu_ms(pid):
     """The CPU time of a key's program and of its runner, which a busy machine hardly changes."""
-    runner = pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[1]
+    runner = (
+        pathlib.Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[1]
+    )
     paths = [pathlib.Path(f"/proc/{each}/schedstat") for each in (pid, runner)]
     return sum(int(path.read_text(encoding="ascii").split()[0]) for path in paths) / 1e6
 
@@ -92,7 +96,9 @@ def image_figures(bench):
         counter = str(cluster.public_copy(os.path.join(bench.options.tools, "tests/bench/counter")))
         image = push(bench, cluster, counter)
         compare_wakes(cluster, "c", [counter], image)
-        modules = subprocess.check_output([PYTHON, "-c", "import os; print(os.__file__)"], text=True)
+        modules = subprocess.check_output(
+            [PYTHON, "-c", "import os; print(os.__file__)"], text=True
+        )
         image = push(bench, cluster, PYTHON, os.path.dirname(modules))
         compare_wakes(cluster, "python", [PYTHON, "-Sc", WORKER], image)
         # A page that both keys map counts half. With a copy for each key, Pss would equal Rss.

@@ -331,7 +331,8 @@ struct start_failure exec_context_execute(struct exec_context *context, const Br
     if (!become(context, &spec, hook, parent, &failure)) return failure;
     spawn_exec(arguments, variables);
     int error = errno;
-    g_autofree char *missing = error == ENOENT ? find_missing_interpreter(context, arguments[0]) : NULL;
+    g_autofree char *missing =
+        error == ENOENT ? find_missing_interpreter(context, arguments[0]) : NULL;
     failure = missing != NULL ? start_failure_of_missing(&spec, missing)
                               : start_failure_from_warden(&spec, WARDEN_STEP_EXEC, error);
     failure.not_found = error == ENOENT || error == ENOTDIR;

@@ -421,7 +421,8 @@ static bool add_own_files(struct plan *plan)
 {
     const Brood__RunnerRequest *request = plan->context->request;
     if (!add_image(plan)) return false;
-    if (!give_own(plan, variable(plan, "BROOD_DATA_DIR"), ISOLATION_DATA_PATH, WRITABLE, isolation_data_path(request->spec)))
+    if (!give_own(plan, variable(plan, "BROOD_DATA_DIR"), ISOLATION_DATA_PATH, WRITABLE,
+                  isolation_data_path(request->spec)))
         return false;
     if (!give_read_only(plan, variable(plan, "BROOD_ARTIFACTS"), ISOLATION_ARTIFACTS_PATH))
         return false;

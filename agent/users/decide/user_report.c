@@ -27,9 +27,9 @@ static bool may_be_due_to_isolation(const char *text, const Brood__ChildSpec *sp
  * steps, or checks its uid first. */
 static bool mentions_root(const char *text)
 {
-    static const char *const phrases[] = {
-        "as root", "be root", "you root", "root privileges", "root user", "superuser", "super-user",
-        "chown",  "changing ownership", "setuid", "setgid", "setresuid", "setresgid", "setgroups", "initgroups", "set groups", "failed switching", "su-exec", "gosu", "sudo:", "su:"};
+    static const char *const phrases[] = {"as root",         "be root",   "you root",   "root user",
+                                          "root privileges", "superuser", "super-user", "chown",
+                                          "setuid",          "su-exec",   "gosu",       "su:"};
     for (size_t i = 0; i < G_N_ELEMENTS(phrases); i++)
         if (strcasestr(text, phrases[i]) != NULL) return true;
     /* Unlike EACCES, EPERM is rarely about a file's mode. The filter's denials are explained. */
@@ -54,10 +54,11 @@ static const char *advise_on_writing(const char *text, const Brood__ChildSpec *s
         return "the image and /app are read-only: write to $HOME or /tmp, or name the directory in "
                "image.data_path";
     if (spec->image != NULL)
-        return "the image is read-only: name the directory in image.data_path to keep its files, or "
-               "in 'directories' for scratch files, or write to $HOME or /tmp";
+        return "the image is read-only: name the directory in image.data_path to keep its files, "
+               "or in 'directories' for scratch files, or write to $HOME or /tmp";
     if (is_in_artifacts)
-        return "/app is read-only; an isolated child writes to BROOD_DATA_DIR, /tmp, and sandbox.writable";
+        return "/app is read-only; an isolated child writes to BROOD_DATA_DIR, /tmp, and "
+               "sandbox.writable";
     return "an isolated child writes to BROOD_DATA_DIR, /tmp, and sandbox.writable";
 }
 
@@ -87,8 +88,7 @@ static void name_user(char **text, bool always, const char *user, const Brood__C
                  "an entry point that changes owners or users, or use an unprivileged variant";
     else if (lacks_port_capability(spec))
         advice = "a port below 1024 may need CAP_NET_BIND_SERVICE in process.ambient_capabilities";
-    else if (may_be_due_to_isolation(*text, spec))
-        advice = advise_on_writing(*text, spec);
+    else if (may_be_due_to_isolation(*text, spec)) advice = advise_on_writing(*text, spec);
     *text = g_strdup_printf("%s (the child's user is '%s'%s%s)", *text, user,
                             advice != NULL ? "; " : "", advice != NULL ? advice : "");
     g_ptr_array_add(texts, *text);

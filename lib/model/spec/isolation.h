@@ -27,8 +27,8 @@ bool spec_has_own_user(const Brood__ChildSpec *spec);
 
 #define NETWORK(name) BROOD__ISOLATION__NETWORK__##name
 
-/* Whether the spec turns isolation on, as an image does. In an assignment, the servers have already applied the
- * default, so this tells whether the process is isolated. */
+/* Whether the spec turns isolation on, as an image does. In an assignment, the servers have already
+ * applied the default, so this tells whether the process is isolated. */
 bool spec_is_isolated(const Brood__ChildSpec *spec);
 /* Whether it is isolated, and does not use the node's network. */
 bool spec_has_private_network(const Brood__ChildSpec *spec);

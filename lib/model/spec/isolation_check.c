@@ -139,7 +139,9 @@ static bool check_key_directories(const Brood__ChildSpec *spec, const struct jso
         struct json_path item = json_path_index(&list, i);
         return json_path_refuse_key(&item, "path", fault,
                                     "isolated keys cannot share a directory: add ${BROOD_NAME} or "
-                                    "${BROOD_REPLICA} to the path, or %s", spec->image != NULL ? "use 'image.data_path'" : "set 'isolation: false'");
+                                    "${BROOD_REPLICA} to the path, or %s",
+                                    spec->image != NULL ? "use 'image.data_path'"
+                                                        : "set 'isolation: false'");
     }
     return true;
 }

@@ -50,7 +50,8 @@ bool sandbox_path_is_reserved(const Brood__ChildSpec *spec, const char *path)
 
 bool image_path_is_supplied(const Brood__ChildSpec *spec, const char *path)
 {
-    static const char *const trees[] = {"/proc", "/sys", "/dev", "/tmp", "/var/tmp", SANDBOX_AGENT_DIRECTORY, NULL};
+    static const char *const trees[] = {
+        "/proc", "/sys", "/dev", "/tmp", "/var/tmp", SANDBOX_AGENT_DIRECTORY, NULL};
     return is_within_any(path, trees) || sandbox_path_is_within(path, spec->image->data_path) ||
            (spec->n_artifacts > 0 && sandbox_path_is_within(path, ISOLATION_ARTIFACTS_PATH));
 }

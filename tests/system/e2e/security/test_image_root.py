@@ -13,6 +13,7 @@ from tests.lib import images
 from tests.lib.harness import wait_until
 from tests.lib.images import directory, program, symlink
 from tests.lib.managed import ManagedCluster
+from tests.system.e2e.security.test_isolated_users import var_lib  # noqa: F401
 
 pytestmark = [
     pytest.mark.root,
@@ -125,6 +126,17 @@ def test_keys_share_a_read_only_image_and_have_their_own_files(cluster):
     assert image["reference"] in shown and image["digest"] in shown
 
 
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
+def test_paths_of_the_node_appear_without_the_agents_files(cluster, var_lib):  # noqa: F811
+    image = push(cluster, images.busybox_layer())
+    state = [{"type": "state", "path": "app"}]
+    deploy(cluster, "app", image, directories=state, process={"accept_main_pid": True})
+    shell(cluster, "app", "test -S $NOTIFY_SOCKET; touch $STATE_DIRECTORY/a /var/lib/app/b")
+    assert sorted(os.listdir(var_lib / "app")) == ["a", "b"]
+    deploy(cluster, "reader", image, sandbox={"read_only": ["/var/lib"]})
+    assert shell(cluster, "reader", "ls /var/lib; ls -A /var/lib/agent") == "agent\napp"
+
+
 @pytest.mark.parametrize("target", ["node", "/proc/1/root", "/.brood/runner", "loop"])
 def test_links_in_an_image_redirect_nothing(cluster, target):
     bait = pathlib.Path(cluster.public_directory(), "bait")
@@ -140,7 +152,9 @@ def test_links_in_an_image_redirect_nothing(cluster, target):
         test -d /proc/self/fd; test -c /dev/null; test -d /sys/class; test ! -e /.brood/runner/image
         test $(id -un) = $USER; cat /app/main; grep -c 'of the node' /etc/passwd || true"""
     assert shell(cluster, "odd", script) == "source0"
-    assert [(each.name, each.read_text()) for each in bait.iterdir()] == [("passwd", "of the node\n")]
+    assert [(each.name, each.read_text()) for each in bait.iterdir()] == [
+        ("passwd", "of the node\n")
+    ]
 
 
 def test_the_runner_takes_nothing_from_the_image(cluster):
@@ -220,7 +234,18 @@ def test_a_failure_says_what_the_image_needs(cluster):
 def test_a_spec_that_cannot_run_safely_is_refused(cluster):
     image = push(cluster, {"file": ""})
     hook = {"command": ["true"], "privileges": "full"}
-    paths = ["/", "data", "/a/../b", "/a/", "//a", "/a:b", "/etc", "/proc/1", "/.brood", "/app/data"]
+    paths = [
+        "/",
+        "data",
+        "/a/../b",
+        "/a/",
+        "//a",
+        "/a:b",
+        "/etc",
+        "/proc/1",
+        "/.brood",
+        "/app/data",
+    ]
     cases = [
         ({"isolation": False}, "/isolation"),
         ({"user": "nobody"}, "/user"),
