@@ -275,7 +275,7 @@ static bool run(struct filter *filter, GError **error)
     EACH_IN (struct input, input, filter->inputs, filter->input_count)
         if (!open_input(filter, input, error)) return false;
     if (filter->mode == UNPACKER_EXPORT) {
-        filter->writer = tar_writer_open(STDOUT_FILENO, error);
+        filter->writer = tar_writer_open(STDOUT_FILENO, COMPRESSION_LEVEL, error);
         if (filter->writer == NULL) return false;
         if (!tar_writer_add_document(filter->writer, UNPACKER_DOCUMENT_FILENO, error)) return false;
         return merge(filter, error) && tar_writer_close(filter->writer, error);

@@ -92,20 +92,24 @@ static enum entry_type type_of(struct archive_entry *header)
     }
 }
 
-static struct entry entry_of(struct archive_entry *header)
+struct entry tar_entry_attributes(struct archive_entry *header)
 {
     struct entry entry = {
         .type = type_of(header),
         .mode = archive_entry_perm(header) & ENTRY_MODE_BITS,
         .mtime_ns = entry_time(archive_entry_mtime(header), archive_entry_mtime_nsec(header)),
-        .path = normal_path(archive_entry_pathname(header)),
     };
     if (entry.type == ENTRY_FILE) entry.size = (uint64_t)archive_entry_size(header);
+    if (entry.type == ENTRY_SYMBOLIC_LINK) entry.mode = 0777;
+    return entry;
+}
+
+static struct entry entry_of(struct archive_entry *header)
+{
+    struct entry entry = tar_entry_attributes(header);
+    entry.path = normal_path(archive_entry_pathname(header));
     if (entry.type == ENTRY_HARD_LINK) entry.target = normal_path(archive_entry_hardlink(header));
-    if (entry.type == ENTRY_SYMBOLIC_LINK) {
-        entry.target = g_strdup(archive_entry_symlink(header));
-        entry.mode = 0777;
-    }
+    if (entry.type == ENTRY_SYMBOLIC_LINK) entry.target = g_strdup(archive_entry_symlink(header));
     return entry;
 }
 
@@ -243,11 +247,13 @@ static bool fail_writing(struct archive *writer, GError **error)
                      why != NULL ? why : "unknown error");
 }
 
-struct archive *tar_writer_open(int descriptor, GError **error)
+struct archive *tar_writer_open(int descriptor, int level, GError **error)
 {
+    g_autofree char *options = g_strdup_printf("zstd:compression-level=%d", level);
     struct archive *writer = archive_write_new();
     int result = archive_write_set_format_pax(writer);
     if (result == ARCHIVE_OK) result = archive_write_add_filter_zstd(writer);
+    if (result == ARCHIVE_OK) result = archive_write_set_options(writer, options);
     /* Without blocks there is no padding after the compressed data, which zstd would refuse. */
     if (result == ARCHIVE_OK) result = archive_write_set_bytes_per_block(writer, 0);
     if (result == ARCHIVE_OK) result = archive_write_open_fd(writer, descriptor);
@@ -309,8 +315,7 @@ static char *escape(const char *path)
     return g_strconcat(UNPACKER_DOCUMENT_NAME "~", path + DOCUMENT_NAME_BYTES, NULL);
 }
 
-bool tar_writer_add(struct archive *writer, const struct entry *entry, const GArray *runs,
-                    GError **error)
+static struct archive_entry *header_of(const struct entry *entry)
 {
     static const unsigned types[] = {[ENTRY_FILE] = AE_IFREG,
                                      [ENTRY_DIRECTORY] = AE_IFDIR,
@@ -319,17 +324,32 @@ bool tar_writer_add(struct archive *writer, const struct entry *entry, const GAr
                                      [ENTRY_FIFO] = AE_IFIFO};
     g_assert(entry->type != ENTRY_END && entry->type != ENTRY_REMOVED);
     struct archive_entry *header = archive_entry_new();
-    g_autofree char *path = escape(entry->path), *target = escape(entry->target);
-    archive_entry_copy_pathname(header, path);
+    archive_entry_copy_pathname(header, entry->path);
     archive_entry_set_filetype(header, types[entry->type]);
     archive_entry_set_perm(header, entry->mode);
     archive_entry_set_mtime(header, (time_t)(entry->mtime_ns / NS_PER_SECOND),
                             (long)(entry->mtime_ns % NS_PER_SECOND));
     archive_entry_set_size(header, (la_int64_t)entry->size);
     if (entry->type == ENTRY_SYMBOLIC_LINK) archive_entry_copy_symlink(header, entry->target);
-    if (entry->type == ENTRY_HARD_LINK) archive_entry_copy_hardlink(header, target);
+    if (entry->type == ENTRY_HARD_LINK) archive_entry_copy_hardlink(header, entry->target);
+    return header;
+}
+
+bool tar_writer_add(struct archive *writer, const struct entry *entry, const GArray *runs,
+                    GError **error)
+{
+    g_autofree char *path = escape(entry->path), *target = escape(entry->target);
+    struct entry escaped = *entry;
+    escaped.path = path;
+    if (entry->type == ENTRY_HARD_LINK) escaped.target = target;
+    struct archive_entry *header = header_of(&escaped);
     if (may_be_sparse(path)) describe_holes(header, entry->size, runs);
     return write_header(writer, header, error);
+}
+
+bool tar_writer_add_plain(struct archive *writer, const struct entry *entry, GError **error)
+{
+    return write_header(writer, header_of(entry), error);
 }
 
 bool tar_writer_write(struct archive *writer, const void *bytes, size_t size, GError **error)

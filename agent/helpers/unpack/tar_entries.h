@@ -10,6 +10,10 @@
 
 #include "lib/pack/entry_stream.h"
 
+struct archive_entry;
+/* The entry without its path and target. Its type is ENTRY_END for a device or a socket. */
+struct entry tar_entry_attributes(struct archive_entry *header);
+
 struct tar_reader;
 
 /* The archive may be compressed with gzip, xz or zstd. Its document is written to the descriptor
@@ -24,13 +28,15 @@ bool tar_reader_read(struct tar_reader *reader, uint64_t offset, uint8_t *bytes,
 
 struct archive;
 
-/* Begins a pax archive that is compressed with zstd. Returns NULL with an error. */
-struct archive *tar_writer_open(int descriptor, GError **error);
+/* Begins a pax archive that is compressed with zstd at `level`. Returns NULL with an error. */
+struct archive *tar_writer_open(int descriptor, int level, GError **error);
 /* Adds the content of the regular file as the document, unless it is empty. */
 bool tar_writer_add_document(struct archive *writer, int document, GError **error);
 /* A file's entry must be followed by all of its content, including the zeros of its holes. */
 bool tar_writer_add(struct archive *writer, const struct entry *entry, const GArray *runs,
                     GError **error);
+/* The same for an archive that has neither a document nor holes. */
+bool tar_writer_add_plain(struct archive *writer, const struct entry *entry, GError **error);
 bool tar_writer_write(struct archive *writer, const void *bytes, size_t size, GError **error);
 bool tar_writer_close(struct archive *writer, GError **error);
 

@@ -6,9 +6,11 @@
  * to stderr, and exits with ENOSPC if the disk is full. The agent does not trust the
  * result: see agent/local_data/tree.h.
  *
- * It is also a filter for the objects of saved files: see filter.h. */
+ * It is also a filter for the objects of saved files (filter.h), and flattens container images
+ * (flatten.h). */
 #include "agent/helpers/unpack/confine.h"
 #include "agent/helpers/unpack/filter.h"
+#include "agent/helpers/unpack/flatten.h"
 #include "lib/base/files/disk_space.h"
 #include "lib/model/limits.h"
 #include "lib/pack/unpack_rules.h"
@@ -154,6 +156,7 @@ static bool is_zip(void)
 int main(int argc, char **argv)
 {
     if (argc > 3 && strcmp(argv[1], "--filter") == 0) filter_run(argc - 2, argv + 2);
+    if (argc > 4 && strcmp(argv[1], "--flatten") == 0) flatten_run(argv + 2);
     struct stat archive;
     if (argc != 3 || fstat(STDIN_FILENO, &archive) != 0 || !S_ISREG(archive.st_mode))
         fail(2, "usage: brood-unpack DIRECTORY RESERVE_BYTES < ARCHIVE\n");

@@ -56,6 +56,7 @@ tests_unit_agent_test_agent_SOURCES = \
 	tests/unit/agent/suites.h \
 	tests/unit/agent/test_agent_http.c \
 	tests/unit/agent/test_main.c \
+	tests/unit/agent/unpack/test_image_tree.c agent/helpers/unpack/decide/image_tree.c \
 	tests/unit/agent/usage/test_usage.c
 tests_unit_agent_test_agent_CPPFLAGS = $(AM_CPPFLAGS) -DENDINGS=\"$(abs_top_srcdir)/tests/unit/agent/logs/endings.txt\" \
 	-DWARDEN_PATH=\"$(abs_top_builddir)/brood-warden\"

@@ -31,6 +31,7 @@ Suite *suite_store(void);
 Suite *suite_logs(void);
 Suite *suite_launch(void);
 Suite *suite_tree(void);
+Suite *suite_image_tree(void);
 Suite *suite_exit_reason(void);
 Suite *suite_port_owner(void);
 Suite *suite_http_response(void);

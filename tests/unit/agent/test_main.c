@@ -27,6 +27,7 @@ int main(void)
         suite_channel,        suite_stop_signal,
         suite_copy_rules,     suite_leave_state,
         suite_start_queue,    suite_write_share,
+        suite_image_tree,
     };
     return suites_run(suites, sizeof suites / sizeof suites[0]);
 }
