@@ -7,7 +7,7 @@ packages_build="libc6-dev ca-certificates check $(build-aux/needs debian | tr '\
 packages_clang="clang-22"
 # For ./runtests, then for the other scenarios, and for the checks of the source and the archives.
 packages_test="curl jq binutils e2fsprogs openssl xz-utils zstd iproute2 nftables tzdata python3-pytest python3-pytest-timeout python3-jsonschema python3-websocket"
-packages_scenarios="bind9-dnsutils btrfs-progs git man-db python3-gdbm python3-lmdb redis-server tcpdump wrk xfsprogs"
+packages_scenarios="bind9-dnsutils apache2-utils btrfs-progs busybox-static docker-registry git man-db python3-gdbm python3-lmdb redis-server skopeo tcpdump umoci wrk xfsprogs"
 packages_lint="$packages_clang flake8 patchelf shellcheck"
 # For tests that are skipped where these cannot be installed.
 packages_format="clang-format-19"
@@ -22,8 +22,8 @@ packages_coverage="gcovr"
 packages_site="mkdocs mkdocs-material"
 # For tests/models.
 packages_models="spin"
-# For the test of a fresh machine.
-packages_fresh="debootstrap git iproute2"
+# For the tests of a fresh machine, and of an image of Debian.
+packages_fresh="debootstrap git iproute2 mmdebstrap"
 # For `make deb`, and for tests/vm.
 packages_deb="build-essential debhelper"
 packages_vm="debootstrap e2fsprogs iproute2 openssh-client qemu-system-x86 qemu-utils"

@@ -55,6 +55,11 @@ cli_libcli_a_SOURCES = \
 	cli/commands/states.c \
 	cli/commands/workers.c cli/commands/workers.h \
 	cli/manifest/local_blobs.c cli/manifest/local_blobs.h \
+	cli/image/image_cache.c cli/image/image_cache.h \
+	cli/image/image_defaults.c cli/image/image_defaults.h \
+	cli/image/image_flatten.c cli/image/image_flatten.h \
+	cli/image/image_source.c cli/image/image_source.h \
+	cli/manifest/manifest_images.c cli/manifest/manifest_images.h \
 	cli/manifest/manifest_file.c cli/manifest/manifest_file.h \
 	cli/manifest/manifest_set.c cli/manifest/manifest_set.h \
 	cli/manifest/manifest_include.c cli/manifest/manifest_include.h \

@@ -56,6 +56,7 @@ def pytest_configure(config):
     os.environ["PATH"] = shared + os.pathsep + os.environ["PATH"]
     # No test may reach a cluster that the developer has logged in to.
     os.environ["XDG_CONFIG_HOME"] = f"{shared}/config"
+    os.environ["XDG_CACHE_HOME"] = f"{shared}/cache"
     for name in ("CONTEXT", "ADDR", "CACERT", "TOKEN", "TOKEN_FILE", "CERT", "CERT_KEY"):
         os.environ.pop(f"BROOD_{name}", None)
     # These would make the programs in C omit tests, and still pass.

@@ -73,6 +73,14 @@ def value_schema(field):
         return schema | {"type": ["object", "string", "boolean"]}
     if field.message.name == "Isolation":
         return schema | {"type": ["object", "boolean"]}
+    if field.message.name == "Image":
+        schema["properties"]["args"] = {
+            "description": "Replaces the image's command, but not its entry point.",
+            "type": ["array", "null"],
+            "items": {"type": TEXT},
+        }
+        del schema["required"]
+        return schema | {"type": ["object", "string"]}
     if field.message.name == "Artifact":
         schema["properties"]["from_file"] = {
             "description": "A local file to include as `text`, relative to the manifest.",
@@ -149,4 +157,6 @@ def generate(schema):
         "description": "A local directory to upload and run in, relative to the manifest.",
         "type": ["string", "number", "null"],
     }
+    document["definitions"]["spec"]["required"].remove("command")
+    document["definitions"]["spec"]["anyOf"] = [{"required": ["command"]}, {"required": ["image"]}]
     return json.dumps(document, indent=2) + "\n"

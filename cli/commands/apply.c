@@ -161,6 +161,8 @@ static int run_apply(const struct invocation *call)
     enum secret_values values = options.dry_run ? SECRET_VALUES_AVAILABLE : SECRET_VALUES_ALL;
     if (options.check || options.render) values = SECRET_VALUES_NONE;
     int exit_code = manifest_set_read(&set, values);
+    if (exit_code == EXIT_DONE && options.render)
+        exit_code = manifest_set_resolve_images(&set, NULL);
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.check || options.render) {
         print_checked(&set);
@@ -168,6 +170,8 @@ static int run_apply(const struct invocation *call)
     }
     api_autoclose struct api *api = api_open(&exit_code);
     if (api == NULL) return exit_code;
+    exit_code = manifest_set_resolve_images(&set, api);
+    if (exit_code != EXIT_DONE) return exit_code;
     return apply(api, &set, deadline_ms);
 }
 

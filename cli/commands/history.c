@@ -328,6 +328,7 @@ static int find_differences(const struct invocation *call, struct differences *d
     if (call->count > 0) return diff_releases(api, call, differences);
     manifest_set_autoclear struct manifest_set set = {0};
     exit_code = manifest_set_read(&set, SECRET_VALUES_AVAILABLE);
+    if (exit_code == EXIT_DONE) exit_code = manifest_set_resolve_images(&set, api);
     if (exit_code == EXIT_DONE)
         exit_code = manifest_set_post(&set, api, true, NULL, &differences->report);
     if (exit_code == EXIT_DONE) add_values(api, &set, differences);

@@ -1,4 +1,5 @@
 #include "cli/manifest/manifest_search.h"
+#include "cli/image/image_source.h"
 #include "cli/manifest/manifest_file.h"
 #include "lib/base/compare.h"
 #include "lib/base/each.h"
@@ -47,6 +48,7 @@ static bool add_entry(struct search *search, const char *path, GError **error)
     if (real == NULL)
         return error_set(error, ERROR_INVALID, "cannot read %s: %s", path, g_strerror(errno));
     bool is_directory = g_file_test(path, G_FILE_TEST_IS_DIR);
+    if (is_directory && image_source_is_layout(path)) return true;
     if (!is_directory && !manifest_file_has_extension(path)) {
         add_candidate(search, path, false);
         return true;

@@ -1,6 +1,7 @@
 #include "cli/manifest/manifest_set.h"
 #include "cli/command.h"
 #include "cli/manifest/manifest_file.h"
+#include "cli/manifest/manifest_images.h"
 #include "cli/manifest/manifest_include.h"
 #include "cli/manifest/manifest_search.h"
 #include "cli/manifest/manifest_source.h"
@@ -226,10 +227,12 @@ static int add_options(struct manifest_set *set)
 
 cJSON *manifest_set_body(const struct manifest_set *set)
 {
-    const cJSON *first = set->manifests->child;
-    if (first->next == NULL) return cJSON_Duplicate(first, true);
+    g_autoptr(cJSON) manifests = cJSON_Duplicate(set->manifests, true);
+    JSON_EACH (manifest, manifests)
+        manifest_fake_images(manifest);
+    if (manifests->child->next == NULL) return cJSON_DetachItemFromArray(manifests, 0);
     cJSON *body = cJSON_CreateObject();
-    json_put(body, "manifests", cJSON_Duplicate(set->manifests, true));
+    json_put(body, "manifests", g_steal_pointer(&manifests));
     return body;
 }
 
@@ -240,6 +243,13 @@ static bool check_body(const cJSON *body, void *unused, struct fault *fault)
     if (!manifest_from_json(body, &manifest, fault)) return false;
     manifest_clear(&manifest);
     return true;
+}
+
+static int validate(const struct manifest_set *set, GArray *diagnostics)
+{
+    g_autoptr(cJSON) body = manifest_set_body(set);
+    if (diagnostics_find_thoroughly(diagnostics, body, check_body, NULL)) return EXIT_DONE;
+    return refuse_here(set, diagnostics);
 }
 
 static bool read_files(struct manifest_set *set, GError **error)
@@ -279,8 +289,10 @@ static int read_set(struct manifest_set *set, enum secret_values values, struct 
     JSON_EACH (manifest, set->manifests)
         manifest_include_files(manifest, set->files, diagnostics);
     manifests_pack_sources(set->manifests, set->files, options.var_files, set->blobs, diagnostics);
-    JSON_EACH (manifest, set->manifests)
+    JSON_EACH (manifest, set->manifests) {
         reader_convert(manifest, &reader_manifest, diagnostics);
+        manifest_check_images(manifest, diagnostics);
+    }
     if (!read_secrets(set, diagnostics->len > 0 ? SECRET_VALUES_NONE : values, &error))
         return command_fail(EXIT_USAGE, "%s", error->message);
     bool is_joined = manifests_join(set->manifests, &error);
@@ -288,9 +300,7 @@ static int read_set(struct manifest_set *set, enum secret_values values, struct 
     if (set->manifests->child == NULL) return command_fail(EXIT_USAGE, "the manifest is empty");
     exit_code = add_options(set);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autoptr(cJSON) body = manifest_set_body(set);
-    if (diagnostics_find_thoroughly(diagnostics, body, check_body, NULL)) return EXIT_DONE;
-    return refuse_here(set, diagnostics);
+    return validate(set, diagnostics);
 }
 
 int manifest_set_read(struct manifest_set *set, enum secret_values values)
@@ -301,6 +311,11 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values)
 int manifest_set_read_names(struct manifest_set *set)
 {
     return read_set(set, SECRET_VALUES_NONE, NULL);
+}
+
+int manifest_set_resolve_images(struct manifest_set *set, struct api *api)
+{
+    return manifests_resolve_images(set->manifests, set->files, api, set->blobs);
 }
 
 /* ---------------------------------------------------------------- posting */

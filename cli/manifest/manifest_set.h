@@ -33,6 +33,10 @@ int manifest_set_read(struct manifest_set *set, enum secret_values values);
 /* The same without the secrets and the local blobs. Such a set cannot be posted. */
 int manifest_set_read_names(struct manifest_set *set);
 
+/* Gets the images, which have placeholders until then. It must precede manifest_set_post. `api` may
+ * be NULL; see manifests_resolve_images. Returns the exit code. */
+int manifest_set_resolve_images(struct manifest_set *set, struct api *api);
+
 /* The body for POST /v1/apply, for cJSON_Delete. */
 cJSON *manifest_set_body(const struct manifest_set *set);
 

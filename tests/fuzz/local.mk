@@ -127,6 +127,13 @@ tests_fuzz_fuzz_proxy_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
 tests_fuzz_fuzz_proxy_LDADD = $(PROXY_LIBS)
 tests_fuzz_fuzz_proxy_DEPENDENCIES = proxy/libproxy.a lib/httpd/libhttpd.a lib/model/libmodel.a lib/base/libbase.a
 
+check_PROGRAMS += tests/fuzz/fuzz_image
+tests_fuzz_fuzz_image_SOURCES = tests/fuzz/fuzz_image.c $(FUZZ_DRIVER) \
+	agent/helpers/unpack/decide/image_index.c agent/helpers/unpack/decide/image_tree.c cli/image/image_defaults.c
+tests_fuzz_fuzz_image_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000
+tests_fuzz_fuzz_image_LDADD = lib/pack/libpack.a $(MODEL_LIBS)
+tests_fuzz_fuzz_image_DEPENDENCIES = lib/pack/libpack.a lib/model/libmodel.a
+
 check_PROGRAMS += tests/fuzz/fuzz_files
 tests_fuzz_fuzz_files_SOURCES = tests/fuzz/fuzz_files.c $(FUZZ_DRIVER)
 tests_fuzz_fuzz_files_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZ_ITERATIONS=20000

@@ -163,6 +163,17 @@ static void correct_enum(struct reader *reader, const ProtobufCEnumDescriptor *t
     string_set(&value->valuestring, meant);
 }
 
+/* Only the command line resolves a reference, and takes `args` out. */
+static void convert_image(struct reader *reader, cJSON *image, const struct json_path *at)
+{
+    static const struct reader_shape shape = {{&brood__image__descriptor}, {"args"}};
+    if (cJSON_IsString(image)) {
+        json_set_type(image, cJSON_Object);
+        cJSON_AddStringToObject(image, "reference", image->valuestring);
+    }
+    convert_object(reader, &shape, image, at);
+}
+
 /* Converts a singular field, or one item of a list or map. */
 static void convert_value(struct reader *reader, const ProtobufCFieldDescriptor *field,
                           cJSON *value, const struct json_path *at)
@@ -180,6 +191,8 @@ static void convert_value(struct reader *reader, const ProtobufCFieldDescriptor 
     } else if (field->descriptor == &brood__schedule__descriptor && cJSON_IsString(value)) {
         json_set_type(value, cJSON_Object);
         cJSON_AddStringToObject(value, "cron", value->valuestring);
+    } else if (field->descriptor == &brood__image__descriptor) {
+        convert_image(reader, value, at);
     } else if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
         convert_object(reader, &(struct reader_shape){.messages = {field->descriptor}}, value, at);
     }
