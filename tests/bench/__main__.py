@@ -24,6 +24,7 @@ from tests.bench import call_figures  # noqa: F401
 from tests.bench import crash_figures  # noqa: F401
 from tests.bench import etcd_figures  # noqa: F401
 from tests.bench import failover_figures  # noqa: F401
+from tests.bench import image_deploy_figures  # noqa: F401
 from tests.bench import file_figures  # noqa: F401
 from tests.bench import fleet_figures  # noqa: F401
 from tests.bench import hold_figures  # noqa: F401

@@ -1,9 +1,10 @@
 """Container images for tests, which are built locally, because no registry may be reachable.
 
-    layout = busybox_image(tmp_path / "image", files={"app/run": program("echo hello")}, config={"Cmd": ["/app/run"]})
+    layout = busybox_image(path, files={"run": program("echo hello")}, config={"Cmd": ["/run"]})
 
-A manifest names the result with `image: PATH`. A layer is described by a mapping from names to entries, or by a list of such
-pairs if a name is repeated. An entry is the text or bytes of a file, or the result of one of the functions below.
+A manifest names the result with `image: PATH`. A layer is described by a mapping from names to
+entries, or by a list of such pairs if a name is repeated. An entry is the text or bytes of a file,
+or the result of one of the functions below.
 """
 
 import gzip
@@ -85,12 +86,17 @@ def blob_path(layout, digest):
     return Path(layout, "blobs", *digest.split(":"))
 
 
-def add_manifest(layout, layers, config=None, architecture=ARCHITECTURE, system="linux", compression="gzip"):
-    """Stores an image without listing it in index.json, and returns its descriptor. A layer is a description or a tar archive."""
+def add_manifest(
+    layout, layers, config=None, architecture=ARCHITECTURE, system="linux", compression="gzip"
+):
+    """Stores an image without listing it in index.json, and returns its descriptor. A layer is a
+    description or a tar archive."""
     archives = [each if isinstance(each, bytes) else layer(each) for each in layers]
     compress = {
         "gzip": lambda content: gzip.compress(content, compresslevel=1, mtime=0),
-        "zstd": lambda content: subprocess.run(["zstd", "-1"], input=content, capture_output=True, check=True).stdout,
+        "zstd": lambda content: subprocess.run(
+            ["zstd", "-1"], input=content, capture_output=True, check=True
+        ).stdout,
         None: bytes,
     }[compression]
     layer_type = "layer.v1.tar" + (f"+{compression}" if compression else "")
@@ -113,22 +119,27 @@ def list_in_index(layout, descriptor, name):
     """Adds the descriptor to index.json, in place of any other of that name."""
     path = Path(layout, "index.json")
     listed = json.loads(path.read_text())["manifests"] if path.exists() else []
-    listed = [each for each in listed if name is None or each.get("annotations", {}).get(NAME) != name]
+    listed = [
+        each for each in listed if name is None or each.get("annotations", {}).get(NAME) != name
+    ]
     listed.append({**descriptor, "annotations": {NAME: name}} if name else descriptor)
     path.write_text(json.dumps({"schemaVersion": 2, "manifests": listed}))
     Path(layout, "oci-layout").write_text('{"imageLayoutVersion": "1.0.0"}')
 
 
 def image(layout, layers, config=None, name="latest", **options):
-    """Writes an OCI layout, or adds an image to it, and returns its path. `config` has Entrypoint, Cmd, Env and so on."""
+    """Writes an OCI layout, or adds an image to it, and returns its path. `config` has
+    Entrypoint, Cmd, Env and so on."""
     list_in_index(layout, add_manifest(layout, layers, config, **options), name)
     return Path(layout)
 
 
 def busybox_layer():
-    """As in the usual image of busybox, the applets are hard links. Requires the package busybox-static."""
+    """As in the usual image of busybox, the applets are hard links. Requires busybox-static."""
     busybox = shutil.which("busybox")
-    applets = subprocess.run([busybox, "--list"], capture_output=True, text=True, check=True).stdout.split()
+    applets = subprocess.run(
+        [busybox, "--list"], capture_output=True, text=True, check=True
+    ).stdout.split()
     return {
         "bin": directory(),
         "bin/busybox": file(Path(busybox).read_bytes(), mode=0o755),
@@ -155,14 +166,29 @@ def busybox_image(layout, files=None, config=None, **options):
 
 
 def debian_layer(*packages):
-    """A minimal Debian of this machine's release, from its package sources. Takes a minute or more, and requires mmdebstrap."""
-    sources = [path for path in Path("/etc/apt").glob("sources.list*/*") if path.suffix in (".list", ".sources")]
+    """A minimal Debian of this machine's release, from its package sources. Requires mmdebstrap."""
+    sources = [
+        path
+        for path in Path("/etc/apt").glob("sources.list*/*")
+        if path.suffix in (".list", ".sources")
+    ]
     sources += [path for path in [Path("/etc/apt/sources.list")] if path.exists()]
     options = [f"--aptopt={path}" for path in Path("/etc/apt/apt.conf.d").glob("*prox*")]
     options += [f"--include={package}" for package in packages]
     release = platform.freedesktop_os_release()["VERSION_CODENAME"]
-    command = ["mmdebstrap", "--quiet", "--variant=essential", "--format=tar", *options, release, "-", *sources]
-    return subprocess.run(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=True).stdout
+    command = [
+        "mmdebstrap",
+        "--quiet",
+        "--variant=essential",
+        "--format=tar",
+        *options,
+        release,
+        "-",
+        *sources,
+    ]
+    return subprocess.run(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, check=True
+    ).stdout
 
 
 def debian_image(layout, files=None, config=None, packages=(), **options):
@@ -170,7 +196,8 @@ def debian_image(layout, files=None, config=None, packages=(), **options):
 
 
 def tree_of(root):
-    """Describes each file, directory and link below `root` as (kind, content, mtime in ns, all names of the same file)."""
+    """Describes each file, directory and link below `root` as (kind, content, mtime in ns, all
+    names of the same file)."""
     root = os.fsencode(root)
     found, names = {}, {}
     for parent, directories, files in os.walk(root):
@@ -183,7 +210,11 @@ def tree_of(root):
             elif stat.S_ISREG(status.st_mode):
                 kind = "program" if status.st_mode & 0o111 else "file"
                 is_known = status.st_ino in names
-                content = found[min(names[status.st_ino])][1] if is_known else digest_of(Path(os.fsdecode(path)).read_bytes())
+                content = (
+                    found[min(names[status.st_ino])][1]
+                    if is_known
+                    else digest_of(Path(os.fsdecode(path)).read_bytes())
+                )
             else:
                 continue
             names.setdefault(status.st_ino, set()).add(name)
