@@ -220,6 +220,7 @@ static bool is_in_use(const struct resource *resource, const Brood__Child *exist
 static const char *reason_not_to_try(const struct draft *child, bool name_is_in_use)
 {
     if (child->is_job) return "it is a job, and a test run would have side effects";
+    if (json_member(child->spec, "image") != NULL) return "only 'brood apply' uploads an image";
     if (name_is_in_use) return "a child with this name already exists in the cluster";
     return may_run_here(child)
                ? "the program or its original supervisor is running on this machine; stop it first"

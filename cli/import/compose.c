@@ -1,15 +1,12 @@
-/* compose.c — converts a compose service to a program on the node. Each key is removed from the
- * service when it is read; the remaining keys are reported as losses. */
+/* compose.c — converts a compose service to a child. Each key is removed from the service when it
+ * is read; the remaining keys are reported as losses. */
 #include "cli/import/compose.h"
 
 static const struct loss_rule rules[] = {
     {"x-* extends container_name expose init pull_policy deploy.mode", LOSS_NONE, NULL},
     {"ports", LOSS_LOST, "ports are not mapped, so the program listens directly on the node"},
-    {"volumes tmpfs devices", LOSS_LOST,
-     "nothing is mounted, so the program uses the node's file system"},
-    {"networks links", LOSS_LOST,
-     "compose's networks and links are not created, so services cannot reach each other by their "
-     "compose names; see 'brood name dns'"},
+    {"volumes tmpfs devices", LOSS_LOST, "these are not mounted"},
+    {"networks links", LOSS_LOST, "compose's networks and their names are not created"},
     {"secrets configs", LOSS_LOST,
      "these files are not created; use the spec's secrets or artifacts"},
     {"read_only cap_drop security_opt", LOSS_UNCONFINED,
@@ -129,7 +126,7 @@ static cJSON *convert_environment(struct service *service)
     return env;
 }
 
-/* --------------------------------------------------- a program on the node */
+/* ------------------------------------------------------------- the program */
 
 static void convert_limit(struct service *service, const char *key, const char *field,
                           const struct scale *units)
@@ -138,31 +135,90 @@ static void convert_limit(struct service *service, const char *key, const char *
     if (number > 0) draft_set_number(service->child, field, number, key);
 }
 
-static void convert_program(struct service *service)
+/* A service without an image is not valid in compose, and has only one possible meaning. */
+static void convert_node_program(struct service *service)
 {
     struct draft *child = service->child;
-    cJSON *words = list_new(service->import), *entrypoint = take_words(service, "entrypoint");
-    list_extend(words, entrypoint);
+    cJSON *words = list_new(service->import);
+    list_extend(words, take_words(service, "entrypoint"));
     list_extend(words, take_words(service, "command"));
-    const cJSON *build = take(service, "build"), *image = take(service, "image") ?: build;
-    if (*(list_text(words, 0) ?: "-") == '-') {
-        draft_lose(child, LOSS_REFUSED, "image",
-                   "the command is defined only in the image; see the recipe podman.yaml");
-    } else if (image != NULL) {
-        draft_lose(child, LOSS_LOST, image->string,
-                   "brood does not run images; install the program on the nodes%s, or see the "
-                   "recipe podman.yaml",
-                   entrypoint == NULL ? " and check the image's ENTRYPOINT" : "");
-    }
+    if (words->child == NULL)
+        draft_lose(child, LOSS_REFUSED, "image", "the service has neither an image nor a command");
     draft_set(child, "command", words, "entrypoint and command");
-    draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
     draft_set_text(child, "user", take_text(service, "user"), "user");
-    if (json_member(child->spec, "user") == NULL)
-        draft_lose(child, LOSS_NOTE, "user",
-                   "the image's user is unknown, so the program runs as the node's default user");
     draft_set(child, "process.supplementary_groups", take(service, "group_add"), "group_add");
     if (text_among(json_string(service->keys, "network_mode"), "host"))
         take(service, "network_mode");
+}
+
+/* As in docker, an entry point discards the image's command. */
+static void convert_image_command(struct service *service)
+{
+    struct draft *child = service->child;
+    cJSON *entrypoint = take_words(service, "entrypoint");
+    const cJSON *command = take_words(service, "command");
+    if (entrypoint != NULL) {
+        list_extend(entrypoint, command);
+        if (entrypoint->child == NULL)
+            draft_lose(child, LOSS_REFUSED, "entrypoint", "it is empty, and there is no command");
+        draft_set(child, "command", entrypoint, "entrypoint and command");
+    } else if (command != NULL) {
+        draft_set(child, "image.args", command, "command");
+        if (command->child == NULL) json_put_at(child->spec, "image.args", cJSON_CreateArray());
+    }
+}
+
+static void convert_image_confinement(struct service *service)
+{
+    struct draft *child = service->child;
+    const char *user = take_text(service, "user");
+    if (user != NULL && text_matches(user, "^(root|0)(:|$)"))
+        draft_lose(child, LOSS_LOST, "user",
+                   "an image never runs as root; use one that works with any user");
+    else if (user != NULL)
+        draft_lose(child, LOSS_NOTE, "user",
+                   "the program runs as a user that brood assigns, and who owns its volume");
+    /* The root of an image is always read-only, and its program has no capabilities. */
+    take(service, "read_only");
+    take(service, "cap_drop");
+}
+
+static void convert_image(struct service *service, const char *reference)
+{
+    struct draft *child = service->child;
+    draft_set_text(child, "image.reference", reference, "image");
+    convert_image_command(service);
+    convert_image_confinement(service);
+    compose_convert_volumes(service->compose, child, take(service, "volumes"));
+    compose_convert_tmpfs(child, take(service, "tmpfs"));
+
+    if (text_among(json_string(service->keys, "network_mode"), "host none"))
+        draft_set_text(child, "isolation.network", take_text(service, "network_mode"),
+                       "network_mode");
+    compose_convert_ports(child, take(service, "ports"));
+    /* What matters of these is which services reach each other, and that is reported separately. */
+    take(service, "networks");
+    take(service, "links");
+    if (cJSON_GetArraySize(json_member(child->spec, "image")) == 1)
+        draft_set_text(child, "image", reference, "image");
+}
+
+static void convert_program(struct service *service)
+{
+    struct draft *child = service->child;
+    const char *image = take_text(service, "image");
+    const cJSON *build = take(service, "build");
+    if (build != NULL && image == NULL)
+        draft_lose(child, LOSS_REFUSED, "build",
+                   "brood builds no images; build this one, push it to a registry or write it to a "
+                   "file with 'docker save', and name it in the service's 'image'");
+    else if (build != NULL)
+        draft_lose(
+            child, LOSS_NOTE, "build",
+            "brood builds no images; run 'docker compose build --push' before 'brood apply'");
+    if (image != NULL) convert_image(service, image);
+    else if (build == NULL) convert_node_program(service);
+    draft_set_text(child, "cwd", take_text(service, "working_dir"), "working_dir");
     convert_limit(service, "cpus", "limits.cpu_millis", thousandths);
     convert_limit(service, "mem_limit", "limits.memory_bytes", bytes);
     convert_limit(service, "pids_limit", "limits.pids", ones);
@@ -312,6 +368,7 @@ static void read_service(struct compose *compose, const cJSON *keys)
     const cJSON *env = convert_environment(&service);
     convert_program(&service);
     draft_set(child, "env", env, "env_file and environment, as compose reads them");
+    if (json_member(child->spec, "image") != NULL) compose_report_peers(compose, child, keys);
     convert_life(&service);
     convert_health(&service);
     JSON_EACH (item, service.keys)

@@ -72,12 +72,32 @@ static void evaluate_restart(struct draft *child)
                "daemon, use --permanent");
 }
 
+/* Only `brood apply` reads an image. Returns a copy of the spec with stand-ins for what that adds.
+ */
+static cJSON *with_image_resolved(const struct draft *child)
+{
+    cJSON *spec = cJSON_Duplicate(child->spec, true);
+    const cJSON *given = json_member(child->spec, "image");
+    if (given == NULL) return spec;
+    cJSON *image = cJSON_CreateObject();
+    map_set(image, "blob", text_keep(child->import, g_strnfill(64, '0')));
+    map_set(image, "reference", given->valuestring ?: json_string(given, "reference"));
+    if (json_member(given, "data_path") != NULL)
+        map_set(image, "data_path", json_string(given, "data_path"));
+    json_put(spec, "image", image);
+    if (json_member(spec, "command") != NULL) return spec;
+    cJSON *command = cJSON_AddArrayToObject(spec, "command");
+    list_append(command, "/entrypoint");
+    list_extend(command, json_member(given, "args"));
+    return spec;
+}
+
 /* Validates the serialised spec, because an escape can put any byte into a string. Reports the
  * warnings that a server would give about a valid one. */
 static bool check_spec(struct draft *child, struct fault *fault)
 {
     cJSON *tree = map_new(child->import);
-    cJSON_AddItemReferenceToArray(cJSON_AddArrayToObject(tree, "children"), child->spec);
+    cJSON_AddItemToArray(cJSON_AddArrayToObject(tree, "children"), with_image_resolved(child));
     g_autofree char *text = cJSON_PrintUnformatted(tree);
     const cJSON *parsed = tree_keep(child->import, json_parse(text, strlen(text), fault));
     struct manifest manifest;

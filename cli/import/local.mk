@@ -3,7 +3,7 @@ noinst_LIBRARIES += cli/import/libimport.a
 cli_import_libimport_a_SOURCES = \
 	cli/import/calendar_event.c \
 	cli/import/compose.c cli/import/compose.h \
-	cli/import/compose_file.c \
+	cli/import/compose_file.c cli/import/compose_image.c \
 	cli/import/crontab.c \
 	cli/import/draft.c \
 	cli/import/finish.c \
