@@ -16,7 +16,7 @@ stacksdir = $(examplesdir)/recipes
 dist_stacks_DATA = examples/recipes/database.yaml examples/recipes/dns.yaml examples/recipes/etcd.yaml \
 	examples/recipes/front.yaml examples/recipes/proxy.Caddyfile examples/recipes/proxy-login.cfg \
 	examples/recipes/puma.yaml examples/recipes/sidekiq.yaml examples/recipes/uvicorn.yaml \
-	examples/recipes/guestbook.py examples/recipes/podman.yaml examples/recipes/web-stack.yaml
+	examples/recipes/guestbook.py examples/recipes/web-stack.yaml
 nodist_examples_DATA = examples/installed/hello.json examples/installed/hello-node.json
 EXTRA_DIST += examples/hello.json.in examples/hello-node.json.in
 

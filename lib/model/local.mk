@@ -60,7 +60,6 @@ lib_model_libmodel_a_SOURCES = \
 	lib/model/spec/constraint.c lib/model/spec/constraint.h \
 	lib/model/spec/command_text.c lib/model/spec/command_text.h \
 	lib/model/spec/command_scan.c lib/model/spec/command_scan.h \
-	lib/model/spec/podman_run.c lib/model/spec/podman_run.h \
 	lib/model/spec/daemon_client.c lib/model/spec/daemon_client.h \
 	lib/model/spec/data_marks.c lib/model/spec/data_marks.h \
 	lib/model/spec/isolation.c lib/model/spec/isolation_check.c lib/model/spec/isolation.h \

@@ -1,14 +1,12 @@
 #include "lib/model/spec/daemon_client.h"
 #include "lib/model/spec/command_scan.h"
-#include "lib/model/spec/podman_run.h"
 #include <string.h>
 
 struct search {
     const Brood__ChildSpec *spec;
     bool is_hook;
     bool has_remote_variable;
-    bool has_client, has_su, has_podman_run;
-    GPtrArray *warnings; /* NULL if they are not wanted */
+    bool has_client, has_su;
 };
 
 /* `text` is NAME or NAME=VALUE. */
@@ -73,14 +71,8 @@ static bool record_program(const char *name, char *const *arguments, size_t coun
     if (search->is_hook && strcmp(arguments[start], "exec") == 0) return true;
 
     if (strcmp(name, "podman") != 0 || search->has_remote_variable ||
-        selects_service(arguments, start, count)) {
+        selects_service(arguments, start, count))
         search->has_client = true;
-    } else if (strcmp(arguments[start], "run") == 0 && !search->has_podman_run) {
-        search->has_podman_run = true;
-        if (search->warnings != NULL)
-            podman_run_warn(search->spec, arguments + start + 1, count - start - 1,
-                            search->warnings);
-    }
     return true;
 }
 
@@ -99,9 +91,8 @@ static bool refuse_client(const struct json_path *at, struct fault *fault)
 {
     return json_path_refuse_key(
         at, "command", fault,
-        "a daemon would own the container, so brood could not stop it and it could run twice; use "
-        "'podman run --cgroups=split' without --remote, or set 'may_run_twice: true' "
-        "(--may-run-twice)");
+        "a daemon would own the container, so brood could not stop it and it could run twice; name "
+        "the image in the spec's 'image' instead, or set 'may_run_twice: true' (--may-run-twice)");
 }
 
 static bool check_hooks(const Brood__ChildSpec *spec, Brood__Hook *const *hooks, size_t count,
@@ -141,7 +132,7 @@ bool daemon_client_check(const Brood__ChildSpec *spec, const struct json_path *a
 
 void daemon_client_warn(const Brood__ChildSpec *spec, GPtrArray *warnings)
 {
-    struct search search = {.spec = spec, .warnings = warnings};
+    struct search search = {.spec = spec};
     search_command(&search, spec->command, spec->n_command);
     if (search.has_su)
         g_ptr_array_add(warnings,

@@ -1,5 +1,5 @@
 /* daemon_client.h — recognizes commands whose processes a daemon takes over, so that brood cannot
- * end them, and mistakes in `podman run`. See command_scan.h for what is examined. Pure. */
+ * end them. See command_scan.h for what is examined. Pure. */
 #ifndef BROOD_MODEL_SPEC_DAEMON_CLIENT_H
 #define BROOD_MODEL_SPEC_DAEMON_CLIENT_H
 

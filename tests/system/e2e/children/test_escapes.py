@@ -117,6 +117,7 @@ def test_every_route_refuses_a_container_that_a_daemon_would_own(cluster):
     ):
         problem = cluster.api(method, f"/v1/{path}", body, (400, 422))
         assert problem["field"].endswith("/command") and "may_run_twice" in problem["detail"]
+        assert "'image'" in problem["detail"]
     assert cluster.children() == []
 
     cluster.put({"name": "web", "command": ["sleep", "infinity"]})
@@ -124,8 +125,6 @@ def test_every_route_refuses_a_container_that_a_daemon_would_own(cluster):
     assert done.returncode != 0 and "may_run_twice" in done.stderr
     done = cluster.run("run", "box", "--dry-run", "--may-run-twice", "--", *spec["command"])
     assert done.returncode == 0, done.stderr
-    done = cluster.run("run", "box", "--dry-run", "--", "podman", "run", "-d", "app")
-    assert "detached container" in done.stderr
 
 
 @pytest.mark.cluster(servers=1, agents=2, restart=False, lease_ms=SHORT_LEASE_MS)

@@ -138,11 +138,10 @@ static const struct {
     {"sh -c '\"unfinished \\'", false},
 };
 
-/* Returns a spec with these further members, whose command has the words of `line`. */
-static Brood__ChildSpec *spec_with_command(const char *line, const char *members)
+/* Returns a spec whose command has the words of `line`. */
+static Brood__ChildSpec *spec_with_command(const char *line)
 {
-    g_autofree char *text = g_strdup_printf("{'name':'a','command':['a']%s}", members);
-    Brood__ChildSpec *spec = good_spec(text);
+    Brood__ChildSpec *spec = good_spec("{'name':'a','command':['a']}");
     g_free(spec->command[0]);
     g_free(spec->command);
     int count = 0;
@@ -158,7 +157,7 @@ START_TEST(a_client_of_a_container_daemon_needs_may_run_twice)
     const char *const lines[] = {commands[_i].line, in_shell};
     for (size_t i = 0; i < G_N_ELEMENTS(lines); i++) {
         struct fault fault;
-        message_autofree Brood__ChildSpec *spec = spec_with_command(lines[i], "");
+        message_autofree Brood__ChildSpec *spec = spec_with_command(lines[i]);
         ck_assert_msg(spec_check(spec, "", &fault) != commands[_i].is_refused, "%s", lines[i]);
         MESSAGE_SET(spec, may_run_twice, true);
         ck_assert(spec_check(spec, "", &fault));
@@ -166,33 +165,13 @@ START_TEST(a_client_of_a_container_daemon_needs_may_run_twice)
 }
 END_TEST
 
-/* A command, further members of its spec, and a part of its only warning, if it has one. */
-static const char *const warned[][3] = {
-    {"su app -c serve", "", "set 'user'"},
-    {"podman run --name box -e A=b --detach app", "", "detached"},
-    {"sh -c 'podman run --rm -itd app'", "", "detached"},
-    {"podman run --detach=false --rm app -d", "", NULL},
-    {"podman run -e A -eB --env=C* app", ",'env':{'A':'','B':'','CD':'','E':''}", "--env=E"},
-    {"podman run app", ",'secrets':{'A':'example'}", "does not reach"},
-    {"podman run --env A app", ",'secrets':{'A':'example'}", "on disk"},
-    {"podman run --env-host app", ",'env':{'A':''}", "BROOD_DATA_DIR"},
-    {"podman run app", ",'directories':[{'type':'state','path':'a'}]", "not mounted"},
-    {"podman run app", ",'channel':true", "--preserve-fds"},
-    {"podman run -p 80:80 app", "", "after_stop"},
-    {"podman run -p 80:80 app", ",'hooks':{'after_stop':[{'command':['a']}]}", NULL},
-    {"podman run app", ",'limits':{'pids':9}", "not enforced"},
-    {"podman run --cgroups split app", ",'limits':{'pids':9}", NULL},
-    {"podman run - -e", "", NULL},
-};
-
-START_TEST(what_a_container_would_lack_or_leave_behind_is_a_warning)
+START_TEST(su_is_a_warning)
 {
-    message_autofree Brood__ChildSpec *spec = spec_with_command(warned[_i][0], warned[_i][1]);
+    message_autofree Brood__ChildSpec *spec = spec_with_command("su app -c serve");
     g_autoptr(GPtrArray) warnings = g_ptr_array_new_with_free_func(g_free);
     daemon_client_warn(spec, warnings);
-    const char *expected = warned[_i][2];
-    ck_assert_uint_eq(warnings->len, expected != NULL);
-    if (expected != NULL) ck_assert_ptr_nonnull(strstr(warnings->pdata[0], expected));
+    ck_assert_uint_eq(warnings->len, 1);
+    ck_assert_ptr_nonnull(strstr(warnings->pdata[0], "set 'user'"));
 }
 END_TEST
 
@@ -206,8 +185,7 @@ Suite *spec_daemon_suite(void)
     tcase_add_test(cases, an_expansion_is_bounded);
     tcase_add_loop_test(cases, a_client_of_a_container_daemon_needs_may_run_twice, 0,
                         G_N_ELEMENTS(commands));
-    tcase_add_loop_test(cases, what_a_container_would_lack_or_leave_behind_is_a_warning, 0,
-                        G_N_ELEMENTS(warned));
+    tcase_add_test(cases, su_is_a_warning);
     suite_add_tcase(suite, cases);
     return suite;
 }
