@@ -18,6 +18,7 @@ agent_libagent_a_SOURCES = \
 	agent/checks/notify_socket.c agent/checks/notify_socket.h \
 	agent/checks/probe.c agent/checks/probe.h \
 	agent/checks/decide/check_policy.c agent/checks/decide/check_policy.h \
+	agent/checks/decide/port_diagnosis.c agent/checks/decide/port_diagnosis.h \
 	agent/checks/decide/http_response.c agent/checks/decide/http_response.h \
 	agent/checks/decide/notify_message.c agent/checks/decide/notify_message.h \
 	agent/exec/exec_process.c agent/exec/exec_process.h \

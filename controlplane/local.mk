@@ -75,6 +75,7 @@ controlplane_libcontrolplane_a_SOURCES = \
 	controlplane/decide/verdict/drain_verdict.c \
 	controlplane/decide/verdict/evaluation.h \
 	controlplane/decide/verdict/stop_verdict.c \
+	controlplane/decide/verdict/url_verdict.c \
 	controlplane/decide/verdict/verdict.c controlplane/decide/verdict/verdict.h \
 	controlplane/decide/evictions.c controlplane/decide/evictions.h \
 	controlplane/decide/fair_share.c controlplane/decide/fair_share.h \

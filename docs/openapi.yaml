@@ -6254,7 +6254,7 @@ components:
         single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
-        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, `KEY` stands for a key."}
         restore: {"$ref": "#/components/schemas/RestoreOrNull"}
         inbox: {"$ref": "#/components/schemas/InboxCounts"}
     ListedSpec:
@@ -6616,6 +6616,7 @@ components:
         supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "What happens to the restart strategy and limits of each application that the manifests name."}
         index: {"type": "integer", "format": "int64"}
         result: {"$ref": "#/components/schemas/Rollout"}
+        urls: {"type": "array", "items": {"$ref": "#/components/schemas/WorkloadUrl"}, "description": "Only with `wait`: where visitors reach the exposed workloads."}
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "Only with `wait`: explains an outcome other than `succeeded`."}
     PlanStep:
@@ -7328,7 +7329,7 @@ components:
         single: {"type": "boolean", "description": "The workload has no `count`, so its only instance has the same name."}
         deployed: {"type": "boolean", "description": "false for a child that no manifest has changed. Its removal cannot be undone."}
         release: {"$ref": "#/components/schemas/ReleaseLabelOrNull"}
-        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, the word `key` stands for a key."}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it. For an on-demand service, `KEY` stands for a key."}
         restore: {"$ref": "#/components/schemas/RestoreOrNull"}
         inbox: {"$ref": "#/components/schemas/InboxCounts"}
     ServiceList:
@@ -7836,7 +7837,7 @@ components:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "How many children are replaced at a time; 0 means all. Unless it is given, workers on demand are replaced in large batches once a few have passed."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "description": "How long a new process must stay ready."}
         deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "description": "The longest time that the rollout waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
-        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
+        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "description": "A new child fails after this many crashes or failed checks; a missed `ready.timeout` counts as three. A first release defaults to 3."}
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "description": "What follows when a child fails. A first release defaults to `continue`."}
         start_first: {"type": "boolean", "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
         canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "Pauses for promotion after this many replicas of each service. Excludes `on_failure: continue`."}
@@ -7990,7 +7991,7 @@ components:
         max_parallel: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 1, "description": "How many children are replaced at a time; 0 means all. Unless it is given, workers on demand are replaced in large batches once a few have passed."}
         stable_ms: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 86400000, "x-default": 2000, "description": "How long a new process must stay ready."}
         deadline_ms: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400000, "x-default": 300000, "description": "The longest time that the rollout waits for progress. After this time, the children that are not ready count as failed. The time starts again whenever a child has stayed ready for `stable_ms` or has failed."}
-        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child fails after this many crashes or failed checks. A first release defaults to 3."}
+        max_failures: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 1000, "x-default": 1, "description": "A new child fails after this many crashes or failed checks; a missed `ready.timeout` counts as three. A first release defaults to 3."}
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "x-default": "rollback", "description": "What follows when a child fails. A first release defaults to `continue`."}
         start_first: {"type": "boolean", "x-default": false, "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
         canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "x-default": 0, "description": "Pauses for promotion after this many replicas of each service. Excludes `on_failure: continue`."}
@@ -8012,7 +8013,7 @@ components:
     Verdict:
       type: "object"
       description: "Whether a write has achieved what it was meant to (docs/reference/outcomes.md)."
-      required: ["outcome", "detail", "notes", "warnings", "on_timeout", "bounded", "epoch", "exit_status", "failed_child"]
+      required: ["outcome", "detail", "notes", "warnings", "on_timeout", "bounded", "epoch", "exit_status", "failed_child", "urls"]
       properties:
         outcome: {"$ref": "#/components/schemas/Outcome"}
         detail: {"type": "string", "description": "A human-readable explanation; empty for `succeeded`."}
@@ -8023,6 +8024,7 @@ components:
         epoch: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`: the epoch of its last attempt, which selects its output."}
         exit_status: {"type": "integer", "format": "int64", "nullable": true, "description": "With `run`, once it has ended: the exit code of its process, or 128 plus the number of the signal."}
         failed_child: {"type": "string", "nullable": true, "description": "A child that has failed, and whose output may explain why. A rollout lists its own in `failing`."}
+        urls: {"type": "array", "items": {"$ref": "#/components/schemas/WorkloadUrl"}, "description": "The exposed workloads of a release, or the child that was started, once the requested state is reached."}
     Version:
       type: "object"
       description: "A child's saved files, stored state and alarm, as they were at one moment."
@@ -8067,7 +8069,7 @@ components:
         slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
         create_index: {"type": "integer", "format": "int64"}
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "The parameters that were given for the key, without defaults."}
-        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it, if its key fits into a host name."}
+        url: {"type": "string", "nullable": true, "description": "With `expose`: where visitors reach it, if a host name leads to its key."}
         inbox: {"$ref": "#/components/schemas/InboxCounts"}
     WorkerList:
       type: "object"
@@ -8080,6 +8082,15 @@ components:
       additionalProperties: false
       properties:
         parameters: {"type": "object", "additionalProperties": {"type": "string"}, "description": "Values for the service's `on_demand.parameters`. The key's other values are kept."}
+    WorkloadUrl:
+      type: "object"
+      description: "Where visitors reach an exposed workload."
+      required: ["name", "url", "example_url", "missing"]
+      properties:
+        name: {"type": "string"}
+        url: {"type": "string", "description": "For an on-demand service, `KEY` stands for a key, unless the proxy takes keys from a header.", "example": "https://KEY--notes.apps.example.com"}
+        example_url: {"type": "string", "nullable": true, "description": "A URL to try instead, if `url` contains `KEY` or has a host name that may not resolve yet.", "example": "https://alice--notes.apps.example.com"}
+        missing: {"type": "string", "nullable": true, "description": "What visitors still lack, such as a proxy or a domain."}
     WorkloadsRequest:
       type: "object"
       description: "The body of POST /v1/workloads."

@@ -217,7 +217,9 @@ static bool needs_wake(const struct destination *destination)
 static enum cause cause_of_refusal(const struct call_response *response)
 {
     if (response->problem.code == NULL || response->retry_after_ms > 0) return CAUSE_NONE;
-    if (g_strcmp0(response->problem.outcome, "failed") == 0) return CAUSE_START_FAILED;
+    if (g_strcmp0(response->problem.outcome, "failed") == 0)
+        return strstr(response->error, EXPOSE_WRONG_PORT) != NULL ? CAUSE_WRONG_PORT
+                                                                  : CAUSE_START_FAILED;
     if (g_strcmp0(response->problem.outcome, "unplaced") == 0) return CAUSE_UNPLACED;
     if (response->status == 400 || response->status == 404) return CAUSE_UNKNOWN_KEY;
     if (response->status == 429 || call_failed_with(response, FAULT_LIMIT))
@@ -260,7 +262,8 @@ static void take_place(struct destination *worker, const struct call_response *r
 static void log_refusal(const struct destination *worker, enum cause cause, const char *error)
 {
     struct routes *routes = worker->routes;
-    bool is_of_worker = cause == CAUSE_START_FAILED || cause == CAUSE_UNPLACED;
+    bool is_of_worker =
+        cause == CAUSE_START_FAILED || cause == CAUSE_WRONG_PORT || cause == CAUSE_UNPLACED;
     if (cause == CAUSE_UNKNOWN_KEY || (!is_of_worker && clock_boot_ms() < routes->next_log_ms))
         return;
     if (!is_of_worker) routes->next_log_ms = clock_boot_ms() + LOG_INTERVAL_MS;

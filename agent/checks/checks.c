@@ -1,15 +1,19 @@
 #include "agent/checks/checks.h"
 #include "agent/checks/check_command.h"
 #include "agent/checks/decide/check_policy.h"
+#include "agent/checks/decide/port_diagnosis.h"
 #include "agent/checks/notify_socket.h"
 #include "agent/checks/probe.h"
 #include "agent/helpers/warden/kernel/process_tag.h"
 #include "agent/launch/command_launch.h"
 #include "agent/logs/decide/secret_mask.h"
+#include "agent/processes/child_network.h"
+#include "agent/processes/port_listener.h"
 #include "lib/base/address.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/each.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/model/restart_policy.h"
@@ -53,6 +57,7 @@ struct subject {
     struct check_command *command;
     struct command_launch *launch_request; /* NULL: no command was run yet */
     bool request_is_old;                   /* its spec may have another command now */
+    uint32_t port;                         /* of the latest probe */
     bool owns_port;                        /* the child itself is known to listen there */
     struct process_owner process_owner;
     /* A busy check may run beside a health check, so it is a subject of its own. */
@@ -226,7 +231,7 @@ static void feed_busy_result(struct subject *subject, enum probe_result result, 
     if (result == PROBE_TIMED_OUT)
         g_message("the busy check timed out, so the worker stays awake name=%s reason=%s",
                   identity.name, why);
-    const char *error = result == PROBE_NOT_RUN ? why : NULL;
+    const char *error = result == PROBE_NOT_RUN || result == PROBE_REFUSED ? why : NULL;
     if (error != NULL)
         g_warning("cannot run the busy check name=%s reason=%s", identity.name, error);
     bool is_busy = result == PROBE_PASSED || result == PROBE_TIMED_OUT;
@@ -235,12 +240,41 @@ static void feed_busy_result(struct subject *subject, enum probe_result result, 
         (struct manager_event){.kind = EVENT_BUSY_RESULT, .is_busy = is_busy, .error_text = error});
 }
 
+/* See listener_ports_of. */
+static GArray *find_listening_ports(const struct subject *subject, const Brood__ChildSpec *spec)
+{
+    if (!spec_has_private_network(spec)) return listener_ports_of(&subject->process_owner, 0);
+    autoclose int runner = child_network_open(subject->process_owner.pid);
+    if (runner < 0 || !child_network_enter(runner)) return NULL;
+    /* The runner listens there for the connections that it relays to the node. */
+    GArray *ports = listener_ports_of(&subject->process_owner, subject->process_owner.pid);
+    child_network_leave();
+    return ports;
+}
+
+/* Returns `why`, with where the child listens instead if that is known; for g_free. */
+static char *explain_refusal(const struct subject *subject, const char *why)
+{
+    const struct child_checks_hooks *hooks = &subject->checks->hooks;
+    struct manager_watched watched = hooks->watched(subject->identity.name, hooks->data);
+    /* With `may_run_twice`, a daemon may listen on the child's behalf. */
+    if (watched.watch == WATCH_NOTHING || watched.assignment->spec->may_run_twice)
+        return g_strdup(why);
+    const Brood__ChildSpec *spec = watched.assignment->spec;
+    g_autoptr(GArray) ports = find_listening_ports(subject, spec);
+    if (ports == NULL) return g_strdup(why);
+    g_autofree char *found = port_diagnosis_describe(spec, watched.status, subject->port, ports);
+    return g_strconcat(why, ": ", found, NULL);
+}
+
 static void on_probe_done(enum probe_result result, const char *why, void *data)
 {
     struct subject *subject = data;
     subject->probe = NULL;
     subject->command = NULL;
-    g_autofree char *shown = g_strdup(why);
+    bool explains =
+        result == PROBE_REFUSED && check_shows_failure(&subject->policy, clock_boot_ms());
+    g_autofree char *shown = explains ? explain_refusal(subject, why) : g_strdup(why);
     mask_secrets(subject, shown);
     if (subject->is_busy_check) {
         feed_busy_result(subject, result, shown);
@@ -421,6 +455,7 @@ static void begin_port_probe(struct subject *subject, const struct manager_watch
     const Brood__ChildSpec *spec = watched->assignment->spec;
     options.address = address_of(checks, spec);
     options.port = port_of(watched, port);
+    subject->port = options.port;
     options.scope = scope_of(checks, watched, options.port);
     options.runner = spec_has_private_network(spec) ? watched->status->pid : 0;
     /* A container daemon listens on behalf of its client. */

@@ -27,7 +27,6 @@ struct probe {
     const char *hosts[4]; /* one for each attempt; NULL-terminated */
     enum probe_scope scope;
     pid_t runner;
-    bool explains_refusal;
     bool is_published;        /* only the first of `hosts` can pass */
     unsigned expected_status; /* 0: any 2xx */
     uint64_t limit_ms, end_ms;
@@ -280,9 +279,8 @@ static void report_no_connection(struct probe *probe)
     if (probe->foreign != 0) {
         g_autofree char *who = port_owners_describe_socket(probe->owners, probe->foreign);
         finish(probe, PROBE_NOT_RUN, "the port is in use by %s, not by this child", who);
-    } else if (probe->explains_refusal && listener_is_remote(probe->port)) {
-        finish(probe, PROBE_NOT_RUN,
-               "the port is local, but the child listens at another address; use 127.0.0.1");
+    } else if (probe->refusal == UV_ECONNREFUSED) {
+        finish(probe, PROBE_REFUSED, "%s", uv_strerror(probe->refusal));
     } else {
         finish(probe, PROBE_NOT_RUN, "%s", uv_strerror(probe->refusal));
     }
@@ -364,7 +362,6 @@ static void choose_hosts(struct probe *probe, const struct probe_options *option
     bool is_local = options->scope == PROBE_LOCAL || options->scope == PROBE_ONLY_LOCAL;
     probe->scope = options->scope;
     probe->runner = options->runner;
-    probe->explains_refusal = is_local && !options->skips_diagnosis && options->runner == 0;
     if (!is_local) probe->address = resolver_peek_one(options->address);
     probe->is_published = options->scope == PROBE_PUBLISHED && probe->address != NULL;
     if (probe->is_published) add_host(probe, probe->address);

@@ -39,7 +39,8 @@ enum probe_result {
     PROBE_PASSED,
     PROBE_FAILED,
     PROBE_TIMED_OUT,
-    PROBE_NOT_RUN, /* the connection was refused, or the command could not be started */
+    PROBE_REFUSED, /* nothing listens there */
+    PROBE_NOT_RUN, /* no connection for another reason, or the command could not be started */
 };
 /* `why` is borrowed. */
 typedef void (*probe_done)(enum probe_result result, const char *why, void *data);

@@ -12,6 +12,7 @@
 #include <string.h>
 
 #define LOOPBACK_INTERFACE 1
+#define DESCRIPTORS_READ_MAX 10000 /* of one child, on the loop thread */
 #define RESPONSE_BYTES 32768
 
 struct socket {
@@ -252,4 +253,47 @@ enum listener listener_of(const struct sockaddr_storage *address,
     if (found != LISTENER_FOREIGN || process_owner->cgroup == NULL) return found;
     g_autoptr(GArray) with_escaped = process_owner_search(process_owner);
     return search_processes(with_escaped, inodes);
+}
+
+struct descriptor_scan {
+    GHashTable *inodes; /* a set */
+    unsigned count;     /* of descriptors */
+};
+
+static bool record_descriptor(unsigned long inode, void *data)
+{
+    struct descriptor_scan *scan = data;
+    if (inode != 0) g_hash_table_add(scan->inodes, GSIZE_TO_POINTER(inode));
+    scan->count++;
+    return scan->count < DESCRIPTORS_READ_MAX;
+}
+
+static int compare_ports(const void *first, const void *second)
+{
+    return (int)((const struct socket *)first)->port - (int)((const struct socket *)second)->port;
+}
+
+GArray *listener_ports_of(const struct process_owner *process_owner, pid_t ignored)
+{
+    g_autoptr(GArray) pids = process_owner_pids(process_owner);
+    if (pids->len == 0) return NULL;
+    g_autoptr(GHashTable) inodes = g_hash_table_new(NULL, NULL);
+    struct descriptor_scan scan = {.inodes = inodes};
+    EACH_ELEMENT (const pid_t, pid, pids) {
+        if (*pid == ignored) continue;
+        int error = proc_each_descriptor(*pid, record_descriptor, &scan);
+        if ((error != 0 && error != ENOENT) || scan.count >= DESCRIPTORS_READ_MAX) return NULL;
+    }
+
+    g_autoptr(GArray) sockets = find_sockets(TCP_LISTEN, 0);
+    g_array_sort(sockets, compare_ports);
+    GArray *ports = g_array_new(FALSE, FALSE, sizeof(uint16_t));
+    uint16_t last = 0;
+    EACH_ELEMENT (const struct socket, socket, sockets) {
+        if (socket->port == last || !g_hash_table_contains(inodes, GSIZE_TO_POINTER(socket->inode)))
+            continue;
+        last = (uint16_t)socket->port;
+        g_array_append_val(ports, last);
+    }
+    return ports;
 }

@@ -20,6 +20,12 @@ unsigned long listener_socket(unsigned port);
 enum listener listener_of(const struct sockaddr_storage *address,
                           const struct process_owner *process_owner, unsigned long *inode);
 
+/* Returns the uint16_t ports on which the child's processes listen in the calling thread's network,
+ * each once and in ascending order, for g_array_unref. Returns NULL if that cannot be found out. It
+ * reads the descriptors of those processes, and so is too slow to follow every probe. The process
+ * `ignored` (0: none) does not count. */
+GArray *listener_ports_of(const struct process_owner *process_owner, pid_t ignored);
+
 #define CONNECTION_KEY(client_port, server_port)                                                   \
     GUINT_TO_POINTER((unsigned)(client_port) << 16 | (server_port))
 

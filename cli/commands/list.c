@@ -529,11 +529,24 @@ static Brood__Worker *fetch_key(struct api *api, const Brood__Child *child)
     return api_decode(&response, &brood__worker__descriptor);
 }
 
+/* Returns the URL of the child's key or workload, for g_free; or NULL if it has none. */
+static char *fetch_url(struct api *api, const Brood__Child *child, const Brood__Worker *worker)
+{
+    if (child->spec->expose == NULL) return NULL;
+    if (worker != NULL) return g_strdup(worker->url);
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Service *service =
+        api_fetch(api, "/v1/services/{}", child->spec->service ?: child->name,
+                  &brood__service__descriptor, &response);
+    return service != NULL ? g_strdup(service->url) : NULL;
+}
+
 static void print_child(struct api *api, Brood__Child *child)
 {
     message_autofree Brood__Worker *worker = fetch_key(api, child);
     struct usage_lookup usage = {.api = api, .query.name = child->name};
-    show_child(child, worker, usage_lookup_find(&usage, child));
+    g_autofree char *url = fetch_url(api, child, worker);
+    show_child(child, worker, url, usage_lookup_find(&usage, child));
     usage_lookup_finish(&usage);
     show_events(api, child->name);
 }

@@ -4,6 +4,7 @@
 #include "cli/command.h"
 #include "cli/foreground.h"
 #include "cli/rollout_request.h"
+#include "lib/base/address.h"
 #include "lib/base/handles.h"
 #include "lib/base/log/log.h"
 #include "lib/base/message.h"
@@ -19,13 +20,14 @@
 #include <sys/resource.h>
 
 #define LISTEN_DEFAULT "127.0.0.1:4780"
+#define LOCAL_URL_PREFIX "http://localhost:"
 #define CONNECTIONS_MAX 32768
 /* One for the client, one for the process, and one to spare for pooled connections and agents. */
 #define DESCRIPTORS_PER_CONNECTION 3
 #define ACCEPTS_MAX 256
 #define KEPT_FREE_BYTES (4 * 1024 * 1024)
 #define STOP_CHECK_MS 10
-#define SERVICE_NAME "proxy"
+#define SERVICE_NAME EXPOSE_PROXY_SERVICE
 /* Its successor takes over the socket before it stops. */
 #define SERVICE_SPEC                                                                               \
     "{\"count\": \"per_node\", \"api\": {\"visit\": \"all\"}, "                                    \
@@ -62,7 +64,7 @@ static const struct cli_option listen_options[] = {
 static const struct cli_option proxy_options[] = {
     {"allow-user", 0, OPTION_TEXTS(&options.allowed_users, "USER"),
      "Admit connections from this user of the machine, such as that of a front proxy (repeatable)"},
-    {"key-header", 0, OPTION(parse_header_name, &options.key_header, "NAME"),
+    {EXPOSE_KEY_HEADER_OPTION, 0, OPTION(parse_header_name, &options.key_header, "NAME"),
      "Take the key from this header of a --trusted-proxy, and never from the host name"},
     {"timeout", 0, OPTION_DURATION(&options.timeout_ms),
      "How long a request may wait for a process, or make no progress, unless its service has a "
@@ -377,18 +379,38 @@ static int deploy_service(struct api *api, char **further_options)
     return plan->rollout != NULL ? rollout_follow(api, plan->rollout) : EXIT_DONE;
 }
 
+/* Without a domain there is no front proxy, so the URL must have the port of --listen. Sets `*url`
+ * to that URL, for g_free, unless it is to stay as it is. Returns the exit code. */
+static int follow_listen_port(struct api *api, char **url)
+{
+    const char *colon = options.listen != NULL ? strrchr(options.listen, ':') : NULL;
+    unsigned port = colon != NULL ? address_read_port(colon + 1) : 0;
+    if (port == 0) return EXIT_DONE;
+    g_auto(api_response) response = {0};
+    api_get(api, "/v1/cluster", &response);
+    message_autofree Brood__Cluster *cluster = api_decode(&response, &brood__cluster__descriptor);
+    if (cluster == NULL) return api_fail(&response);
+    g_autofree char *wanted = g_strdup_printf(LOCAL_URL_PREFIX "%u", port);
+    const char *present = cluster->proxy_url ?: EXPOSE_URL_DEFAULT;
+    if (g_str_has_prefix(present, LOCAL_URL_PREFIX) && strcmp(present, wanted) != 0)
+        *url = g_steal_pointer(&wanted);
+    return EXIT_DONE;
+}
+
 /* The URL is checked first and stored last, so that a failure changes nothing. */
 static int run_proxy_enable(const struct invocation *call)
 {
     g_auto(api_response) response = {0};
     g_autoptr(cJSON) settings = cJSON_CreateObject();
-    const char *url = call->count > 0 ? call->arguments[0] : NULL;
+    g_autofree char *url = call->count > 0 ? g_strdup(call->arguments[0]) : NULL;
+    int exit_code = url == NULL ? follow_listen_port(call->api, &url) : EXIT_DONE;
+    if (exit_code != EXIT_DONE) return exit_code;
     if (url != NULL) {
         cJSON_AddStringToObject(settings, "proxy_url", url);
         if (!send_json(call->api, "PATCH", "/v1/cluster?dry_run", settings, &response))
             return api_fail(&response);
     }
-    int exit_code = deploy_service(call->api, call->rest);
+    exit_code = deploy_service(call->api, call->rest);
     if (exit_code != EXIT_DONE || url == NULL) return exit_code;
     if (!send_json(call->api, "PATCH", "/v1/cluster", settings, &response))
         return api_fail(&response);
@@ -408,7 +430,7 @@ const struct command proxy_enable_command = {
         "that is exposed. 'brood rm " SERVICE_NAME "' turns the proxy off.\n\n"
         "URL is how visitors reach it, possibly through a proxy in front of it, and is\n"
         "stored as with 'brood cluster set --proxy-url'. It is initially\n" EXPOSE_URL_DEFAULT
-        ".\n\n"
+        ", and then follows the port of --listen.\n\n"
         "When it is run again, the URL, the address, the nodes and the options after '--'\n"
         "each stay as they are unless they are given. The address may use\n"
         "${BROOD_ADDRESS}.\n\n"

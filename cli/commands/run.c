@@ -157,14 +157,19 @@ static bool begin(struct api *api, const cJSON *spec, bool begins_run,
     return true;
 }
 
-static int await_start(struct api *api, const char *name, struct api_response *written)
+/* Sets `*verdict`, for message_free, if a server has given one. */
+static int await_start(struct api *api, const char *name, const struct api_response *written,
+                       Brood__Verdict **verdict)
 {
     api_learn_servers(api);
-    return wait_await(api, &(struct wait){.goal = GOAL_RUNNING,
-                                          .name = name,
-                                          .since = written->index,
-                                          .same_spec = true,
-                                          .deadline_ms = wait_deadline(options.timeout_ms)});
+    const struct wait wait = {.goal = GOAL_RUNNING,
+                              .name = name,
+                              .since = written->index,
+                              .same_spec = true,
+                              .deadline_ms = wait_deadline(options.timeout_ms)};
+    g_auto(api_response) response = {0};
+    *verdict = wait_verdict(api, &wait, &response);
+    return *verdict != NULL ? wait_report(*verdict) : api_fail(&response);
 }
 
 /* In Heroku and Compose, `run NAME` runs a command beside the service NAME. */
@@ -185,12 +190,13 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     bool is_job = to_its_end || json_is(spec, "restart", "temporary");
     if (!begin(api, spec, is_job && !has_schedule(spec), &response))
         return fail_to_begin(name, &response);
+    message_autofree Brood__Verdict *verdict = NULL;
     if (waits) {
         int exit_code;
         if (to_its_end)
             exit_code = job_await(api, name, &response, options.timeout_ms, options.attach,
                                   options.like != NULL);
-        else exit_code = await_start(api, name, &response);
+        else exit_code = await_start(api, name, &response, &verdict);
         if (exit_code != EXIT_DONE || options.attach) return exit_code;
         g_autofree char *path = api_path("/v1/children/", name, "");
         wait_refresh(api, path, &response);
@@ -200,6 +206,7 @@ static int run_child(struct api *api, const cJSON *spec, bool to_its_end)
     message_autofree Brood__Child *child = api_decode(&response, &brood__child__descriptor);
     if (child == NULL) return api_fail(&response);
     show_state_line(name, child);
+    if (verdict != NULL) wait_print_urls(verdict);
     return EXIT_DONE;
 }
 

@@ -420,7 +420,7 @@ static void show_key(const Brood__Worker *worker)
     text_field("alarm", time_text(worker->alarm_at).text);
 }
 
-void show_child(const Brood__Child *child, const Brood__Worker *worker,
+void show_child(const Brood__Child *child, const Brood__Worker *worker, const char *url,
                 const Brood__ChildUsage *usage)
 {
     const Brood__ChildSpec *spec = child->spec;
@@ -428,6 +428,7 @@ void show_child(const Brood__Child *child, const Brood__Worker *worker,
     g_autofree char *age = age_text(child->started_at, api_server_time_ms());
     text_field("name", spec->name);
     text_field("state", message);
+    text_field("url", url);
     text_field("replica of", spec->service);
     pairs_field("parameters", child->parameters, child->n_parameters);
     if (worker != NULL) show_key(worker);

@@ -47,8 +47,9 @@ void show_state_line(const char *name, const Brood__Child *child);
 extern const struct columns place_columns;
 /* Prints the response to GET /v1/names/{name}. */
 void show_place(const Brood__Name *place);
-/* Prints all details of a child. `worker`, which describes its key, and `usage` may be NULL. */
-void show_child(const Brood__Child *child, const Brood__Worker *worker,
+/* Prints all details of a child. `worker`, which describes its key, `url` and `usage` may be NULL.
+ */
+void show_child(const Brood__Child *child, const Brood__Worker *worker, const char *url,
                 const Brood__ChildUsage *usage);
 /* "web: release 3, 2 of 2 replicas are ready", with advice if it is stopped. */
 void show_service_line(const Brood__Service *service);

@@ -103,10 +103,11 @@ static int conclude_reached(const struct wait *wait, const Brood__Rollout *rollo
     g_autofree char *line = rollout_log_line(rollout->id, rollout_state(rollout), rollout->reason);
     bool is_repeated = rollout->modify_index < wait->shown_index;
     printf("%s%s\n", line, is_repeated ? " earlier, and is unchanged" : "");
+    wait_print_urls(verdict);
     return exit_code;
 }
 
-/* The line with the result comes last. */
+/* The line with the result comes last, apart from the URLs. */
 static int conclude(struct api *api, const struct wait *wait, const Brood__Rollout *rollout,
                     const Brood__Verdict *verdict)
 {
@@ -192,7 +193,7 @@ static void watch_rollback(struct api *api, struct wait *wait, int64_t begun_ms,
 
 int rollout_await(struct api *api, struct wait wait, cJSON *report)
 {
-    static const char *const members[] = {"outcome", "detail", "notes", "warnings"};
+    static const char *const members[] = {"outcome", "detail", "notes", "warnings", "urls"};
     g_auto(api_response) response = {0};
     int64_t begun_ms = monotonic_ms();
     watch(api, &wait, wait.rollout, begun_ms, &response);

@@ -159,3 +159,20 @@ void wait_refresh(struct api *api, const char *path, struct api_response *respon
     api_response_clear(found ? response : &current);
     if (found) *response = current;
 }
+
+void wait_print_urls(const Brood__Verdict *verdict)
+{
+    g_autoptr(GString) lines = g_string_new(NULL);
+    const char *said = NULL;
+    EACH_REPEATED (const Brood__WorkloadUrl, url, verdict, urls) {
+        if (url->missing != NULL && g_strcmp0(url->missing, said) != 0) {
+            said = url->missing;
+            puts(said);
+        }
+        g_string_append_printf(lines, "%s: %s", url->name, url->url);
+        if (url->example_url != NULL)
+            g_string_append_printf(lines, ", for example %s", url->example_url);
+        g_string_append_c(lines, '\n');
+    }
+    fputs(lines->str, stdout);
+}

@@ -42,6 +42,8 @@ Brood__Verdict *wait_verdict(struct api *api, const struct wait *wait,
                              struct api_response *response);
 /* Returns the exit code for a verdict, and explains it on stderr unless it is 0. */
 int wait_report(const Brood__Verdict *verdict);
+/* Prints what visitors still lack, and then a line for each exposed workload. */
+void wait_print_urls(const Brood__Verdict *verdict);
 /* wait_verdict followed by wait_report or api_fail. */
 int wait_await(struct api *api, const struct wait *wait);
 

@@ -1,7 +1,6 @@
 #include "controlplane/decide/agent_responses.h"
 #include "lib/base/message.h"
 #include "lib/model/auth/secrets.h"
-#include "lib/model/server_settings.h"
 #include "lib/model/spec/artifact.h"
 #include "lib/model/spec/data_marks.h"
 #include "lib/model/spec/expose.h"
@@ -12,6 +11,7 @@
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
 #include "raft_fsm/store/dynamic_users.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
@@ -68,7 +68,9 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
     collected->has_changed = state_node_wanted_index(state, name) > index;
     collected->node = node != NULL ? node_ref(node) : NULL;
     collected->uid_key = g_strdup(state_uid_key(state));
-    collected->proxy_url = g_strdup(server_settings_proxy_url(state_settings(state).servers));
+    struct expose_proxy proxy = state_proxy(state);
+    collected->proxy_url = g_strdup(proxy.url);
+    collected->proxy_has_key_header = proxy.has_key_header;
     collected->children = state_assigned(state, name, index);
     collected->inbox_news =
         index > 0 ? children_collect(walk_inbox_news(state, name, index)) : NULL;
@@ -163,12 +165,12 @@ static void add_recovery(Brood__Assignment *assignment, const struct child_recor
 }
 
 static void add_route(Brood__Assignment *assignment, const struct child_record *child,
-                      const char *proxy_url)
+                      struct expose_proxy proxy)
 {
     if (assignment->spec->expose == NULL) return;
     assignment->workload = g_strdup(child_workload_name(child));
-    assignment->url = expose_child_url(assignment->spec->expose, proxy_url, assignment->workload,
-                                       assignment->key);
+    assignment->url =
+        expose_child_url(assignment->spec->expose, proxy, assignment->workload, assignment->key);
 }
 
 /* Applies the default of `isolation`, so that the agent only has to follow the spec. */
@@ -246,7 +248,8 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     if (child->assigned->reload_index != 0)
         MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);
-    add_route(assignment, child, collected->proxy_url);
+    add_route(assignment, child,
+              (struct expose_proxy){collected->proxy_url, collected->proxy_has_key_header});
     return assignment;
 }
 

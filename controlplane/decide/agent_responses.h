@@ -17,11 +17,12 @@ struct agent_assignments {
     uint64_t *create_indexes; /* for each child: see Assignment */
     GPtrArray *releases;      /* for each child: Brood__ReleaseLabel * */
     char *uid_key;            /* see state_uid_key */
-    char *proxy_url;          /* see server_settings_proxy_url */
-    GPtrArray *children;      /* struct child_record * */
-    GPtrArray *inbox_news;    /* likewise, those whose inboxes have changed; NULL if `after` is 0 */
-    GHashTable *secrets;      /* child → GPtrArray of its Brood__SecretRecord * */
-    GPtrArray *strays;        /* Brood__Stray * */
+    char *proxy_url;          /* this and the next: see state_proxy */
+    bool proxy_has_key_header;
+    GPtrArray *children;   /* struct child_record * */
+    GPtrArray *inbox_news; /* likewise, those whose inboxes have changed; NULL if `after` is 0 */
+    GHashTable *secrets;   /* child → GPtrArray of its Brood__SecretRecord * */
+    GPtrArray *strays;     /* Brood__Stray * */
 };
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *node, uint64_t index);

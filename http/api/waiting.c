@@ -44,7 +44,8 @@ struct wait {
     bool erases;          /* GOAL_ERASED, of which `expected` has the part that the state shows */
     struct wait_renewal renewal; /* all NULL unless it waits for a worker */
     unsigned status;
-    char *body; /* the JSON of a successful response; NULL: the object that was waited for */
+    char *body;      /* the JSON of a successful response; NULL: the object that was waited for */
+    bool shows_urls; /* `body` is a plan */
 };
 
 static void wait_free(void *data)
@@ -171,6 +172,14 @@ static void respond_failure(struct request *request, const Brood__Verdict *verdi
     response_problem_document(request, problem);
 }
 
+/* Returns the member `urls` and a comma, for g_free. */
+static char *urls_member(const Brood__Verdict *verdict)
+{
+    g_autoptr(cJSON) json = json_encode(&verdict->base);
+    g_autofree char *urls = cJSON_PrintUnformatted(cJSON_GetObjectItemCaseSensitive(json, "urls"));
+    return g_strdup_printf("\"urls\":%s,", urls);
+}
+
 /* Responds with the JSON object `body`, extended by the outcome and by `result` unless that is
  * NULL. */
 static void respond_success(struct request *request, const struct wait *wait, const char *body,
@@ -184,8 +193,9 @@ static void respond_success(struct request *request, const struct wait *wait, co
     g_autofree char *outcome = outcome_json(wait->verdict->outcome);
     g_autofree char *head =
         body != NULL ? g_strdup_printf("%.*s,", (int)strlen(body) - 1, body) : g_strdup("{");
+    g_autofree char *urls = wait->shows_urls ? urls_member(verdict) : g_strdup("");
     char *text =
-        g_strdup_printf("%s\"outcome\":%s,\"detail\":%s%s%s}", head, outcome, detail,
+        g_strdup_printf("%s%s\"outcome\":%s,\"detail\":%s%s%s}", head, urls, outcome, detail,
                         result != NULL ? ",\"result\":" : "", result != NULL ? result : "");
     response_json(request, wait->status, text);
 }
@@ -379,6 +389,7 @@ bool wait_begin(struct request *request, const struct apply_result *result, unsi
     }
     wait.status = status;
     if (body != NULL) wait.body = json_encode_text(body, NULL);
+    wait.shows_urls = body != NULL && body->descriptor == &brood__apply_response__descriptor;
     start(request, &wait);
     return true;
 }

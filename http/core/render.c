@@ -5,7 +5,6 @@
 #include "lib/model/arena.h"
 #include "lib/model/json/json.h"
 #include "lib/model/json/json_tree.h"
-#include "lib/model/server_settings.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "lib/model/spec/spec_checks.h"
@@ -14,6 +13,7 @@
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
@@ -408,15 +408,9 @@ char *render_name_text(const struct child_view *view)
 /* Returns NULL if no host name leads to this worker. For g_free. */
 static char *worker_url(const struct state *state, const struct child_record *child)
 {
-    const char *service = child->spec->service, *key = child_key(child);
-    if (!child->spec->exposed || !expose_key_fits_label(service, key)) return NULL;
+    if (!child->spec->exposed) return NULL;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    Brood__Expose expose = *spec->expose;
-    /* A host without a wildcard needs a key header, which a link cannot send. */
-    if (expose.n_hosts > 0 && !g_str_has_prefix(expose.hosts[0], EXPOSE_WILDCARD))
-        expose.n_hosts = 0;
-    return expose_child_url(&expose, server_settings_proxy_url(state_settings(state).servers),
-                            service, key);
+    return expose_key_url(spec->expose, state_proxy(state), child->spec->service, child_key(child));
 }
 
 char *render_worker(const struct state *state, const struct child_record *child)

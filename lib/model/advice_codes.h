@@ -21,6 +21,12 @@ ROW(REPLACE, "use --replace to replace it, or 'brood run --like {1}' to run a co
 ROW(RUN_AS_JOB, "use 'brood run --like {1}' to run the command as a job")
 ROW(PUSH_ARTIFACT, "upload the file with 'brood artifact push' first")
 
+/* The proxy. */
+ROW(ENABLE_PROXY, "run 'brood proxy enable', or with a domain 'brood proxy enable https://DOMAIN'")
+ROW(ENABLE_PROXY_UNLESS_OWN, "unless you run one yourself, run 'brood proxy enable'")
+ROW(SET_PROXY_URL, "run 'brood proxy enable https://DOMAIN' once a front proxy serves a domain")
+ROW(CREATE_KEY, "create one with 'brood start {1}/KEY'")
+
 /* Data on nodes. */
 ROW(REBIND, "run 'brood child move {1} --rebind' to start it with whatever data the new node has")
 ROW(REBIND_TO_NODE,

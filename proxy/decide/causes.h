@@ -47,13 +47,17 @@ CAUSE(STARTING, "starting", 503, "destination_unavailable", "The program is star
 CAUSE(STOPPED, "stopped", 503, "destination_unavailable", "The service is stopped.")
 CAUSE(START_FAILED, "start_failed", 503, "destination_unavailable",
       "The program has failed to start.")
+CAUSE(WRONG_PORT, "wrong_port", 503, "connection_refused",
+      "The program listens on the wrong port. It must use $PORT, or its manifest must name the "
+      "port, as in 'ports: {http: 8000}'. 'brood status' shows where it listens.")
 CAUSE(UNPLACED, "unplaced", 503, "destination_unavailable",
       "No node can run the program at present.")
 CAUSE(PROXY_DENIED, "proxy_denied", 503, "proxy_configuration_error",
       "The proxy is not allowed to reach the program.")
 
 CAUSE(NOT_READY, "not_ready", 504, "destination_unavailable",
-      "The program did not become ready in time.")
+      "The program did not become ready in time, or does not listen on $PORT. Its operator finds "
+      "the reason with 'brood status'.")
 CAUSE(SERVERS_UNREACHABLE, "servers_unreachable", 504, "destination_unavailable",
       "The program cannot be started or found at present.")
 CAUSE(NODE_UNREACHABLE, "node_unreachable", 504, "destination_ip_unroutable",

@@ -235,3 +235,22 @@ char *state_route_scope(const struct state *state, const Brood__Token *token)
     }
     return g_string_free(scope, false);
 }
+
+/* ---------------------------------------------------------------- the proxy */
+
+static bool has_key_header(const struct workload *proxy)
+{
+    if (proxy == NULL) return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(proxy->wanted->spec);
+    EACH_REPEATED (const char, word, spec, command)
+        if (g_str_has_prefix(word, "--" EXPOSE_KEY_HEADER_OPTION)) return true;
+    return false;
+}
+
+struct expose_proxy state_proxy(const struct state *state)
+{
+    return (struct expose_proxy){
+        .url = server_settings_proxy_url(state_settings(state).servers),
+        .has_key_header = has_key_header(state_workload(state, EXPOSE_PROXY_SERVICE)),
+    };
+}

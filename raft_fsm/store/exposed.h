@@ -5,6 +5,7 @@
 #ifndef BROOD_RAFT_FSM_STORE_EXPOSED_H
 #define BROOD_RAFT_FSM_STORE_EXPOSED_H
 
+#include "lib/model/spec/expose.h"
 #include "raft_fsm/store/workloads.h"
 
 /* Returns the exposed workloads that `token` may call with their replicas, and the nodes that take
@@ -14,6 +15,9 @@ Brood__ExposedList *state_route_list(const struct state *state, const Brood__Tok
 uint64_t state_routes_index(const struct state *state);
 /* Returns the scope of the token's tickets (lib/model/auth/proxy_ticket.h), for g_free. */
 char *state_route_scope(const struct state *state, const Brood__Token *token);
+
+/* Describes the proxy, as far as the servers know it. The result borrows from the state. */
+struct expose_proxy state_proxy(const struct state *state);
 
 /* Returns the node of this name, borrowed, unless it has left, or has been revoked or removed. */
 const struct node_record *state_routed_node(const struct state *state, const char *name);

@@ -2,10 +2,10 @@
 #include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
-#include "lib/model/server_settings.h"
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -82,9 +82,8 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
         shown, state,
         summarise(shown, change, workload->stopped, spec_is_job(wanted->spec), counts.unknown > 0));
     if (shown->spec->expose != NULL)
-        shown->url = expose_child_url(shown->spec->expose,
-                                      server_settings_proxy_url(state_settings(state).servers),
-                                      shown->name, shown->on_demand ? "key" : NULL);
+        shown->url = expose_workload_url(shown->spec->expose, state_proxy(state), shown->name,
+                                         shown->on_demand);
     const Brood__Restore *restore = state_service_restore(state, workload->name);
     if (restore != NULL) shown->restore = message_copy(&restore->base);
     const struct workload_inboxes *inboxes = state_workload_inboxes(state, workload->name);

@@ -346,6 +346,13 @@ bool check_is_early(const struct check *check, uint64_t now_ms)
            now_ms < check->explain_ms && now_ms + EARLY_MS < check->limit_ms;
 }
 
+bool check_shows_failure(const struct check *check, uint64_t now_ms)
+{
+    if (check->phase != CHECK_READINESS) return check->phase == CHECK_HEALTH;
+    bool may_be_last = now_ms + LAST_WAIT_MS + LATE_MS >= check->limit_ms;
+    return may_be_last || now_ms + EARLY_MS >= check->explain_ms;
+}
+
 static uint64_t tcp_wait_ms(uint64_t taken_ms)
 {
     uint64_t short_ms = CLAMP(taken_ms / TCP_SHORT_WAIT_DIVISOR, 1, TCP_SHORT_WAIT_MS);

@@ -103,6 +103,8 @@ struct check_decision check_notified(struct check *check, const struct notify_me
 /* Whether a readiness probe that begins now is one of the frequent first ones, whose reason for
  * failing is never shown. */
 bool check_is_early(const struct check *check, uint64_t now_ms);
+/* Whether the reason of a probe that fails now may be shown, and so is worth a costly diagnosis. */
+bool check_shows_failure(const struct check *check, uint64_t now_ms);
 /* When to call check_due again; UINT64_MAX: not before something happens. */
 uint64_t check_deadline_ms(const struct check *check);
 

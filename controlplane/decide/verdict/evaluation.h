@@ -25,6 +25,8 @@ void evaluation_find(struct evaluation *evaluation, Brood__Verdict__Outcome outc
 void evaluation_note(struct evaluation *evaluation, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* The same for something that went wrong without changing the outcome. */
 void evaluation_warn(struct evaluation *evaluation, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* Adds the URL of the workload of this name, if it is exposed and the caller may read it. */
+void evaluation_add_url(struct evaluation *evaluation, const char *name);
 
 void evaluate_child(struct evaluation *evaluation, const struct child_record *child,
                     enum goal goal);

@@ -1,5 +1,6 @@
 #include "controlplane/decide/verdict/evaluation.h"
 #include "lib/base/message.h"
+#include "raft_fsm/rollout/rollout.h"
 
 #define NOTES_MAX 50
 
@@ -117,6 +118,23 @@ static void confirm(struct evaluation *evaluation, struct observation *seen, uin
     }
 }
 
+/* Only for the goals that deploy something. Others, such as a wake-up, must stay cheap. */
+static void add_urls(struct evaluation *evaluation)
+{
+    const struct expectation *expected = evaluation->expected;
+    const struct rollout *rollout =
+        expected->rollout != 0 ? state_rollout(evaluation->state, expected->rollout) : NULL;
+    if (rollout == NULL) {
+        if (expected->goal == GOAL_RUNNING && expected->name != NULL)
+            evaluation_add_url(evaluation, expected->name);
+        return;
+    }
+    if (rollout->head->kind != ROLLOUT_KIND(APPLY) && rollout->head->kind != ROLLOUT_KIND(ROLLBACK))
+        return;
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count)
+        evaluation_add_url(evaluation, change->name);
+}
+
 Brood__Verdict *verdict_evaluate(const struct state *state, const struct expectation *expected,
                                  struct observation *seen, uint64_t now_ms, uint64_t steady_ms)
 {
@@ -128,6 +146,8 @@ Brood__Verdict *verdict_evaluate(const struct state *state, const struct expecta
         .state = state, .expected = expected, .verdict = verdict, .steady_ms = steady_ms};
     evaluate(&evaluation);
     confirm(&evaluation, seen, now_ms);
-    if (outcome_is_reached(verdict->outcome)) evaluate_stop_events(&evaluation);
+    if (!outcome_is_reached(verdict->outcome)) return verdict;
+    evaluate_stop_events(&evaluation);
+    add_urls(&evaluation);
     return verdict;
 }

@@ -78,22 +78,75 @@ char *expose_url_domain(const char *url)
     return g_strndup(authority, strcspn(authority, ":"));
 }
 
-char *expose_child_url(const Brood__Expose *expose, const char *proxy_url, const char *workload,
-                       const char *key)
+/* The proxy's URL with another host. */
+static char *url_with_host(const char *proxy_url, const char *host)
 {
     const char *authority = authority_of(proxy_url);
     const char *port = authority + strcspn(authority, ":");
-    int scheme_size = (int)(authority - proxy_url);
-    /* Other keys are reached through a key header, and so by the name of their service. */
-    if (key != NULL && !expose_key_fits_label(workload, key)) key = NULL;
-    EACH_REPEATED (const char, host, expose, hosts) {
-        bool is_wildcard = g_str_has_prefix(host, EXPOSE_WILDCARD);
-        if (is_wildcard && key == NULL) continue;
-        return g_strdup_printf("%.*s%s%s%s", scheme_size, proxy_url, is_wildcard ? key : "",
-                               host + is_wildcard, port);
+    return g_strdup_printf("%.*s%s%s", (int)(authority - proxy_url), proxy_url, host, port);
+}
+
+static char *service_host(const Brood__Expose *expose, const char *domain, const char *workload)
+{
+    EACH_REPEATED (const char, host, expose, hosts)
+        if (!g_str_has_prefix(host, EXPOSE_WILDCARD)) return g_strdup(host);
+    return g_strconcat(workload, ".", domain, NULL);
+}
+
+/* The proxy prefers such a host to a wildcard, and finds no key in it. */
+static bool has_exact_host(const Brood__Expose *expose, const char *name)
+{
+    EACH_REPEATED (const char, host, expose, hosts)
+        if (strcmp(host, name) == 0) return true;
+    return false;
+}
+
+static bool leads_to_key(const char *host, const char *key)
+{
+    return strcmp(key, EXPOSE_ANY_KEY) == 0 || is_host_name(host, strlen(host));
+}
+
+/* Prefers the names that a wildcard certificate covers. NULL: the key fits into no host name. */
+static char *key_host(const Brood__Expose *expose, const char *domain, const char *workload,
+                      const char *key)
+{
+    EACH_REPEATED (const char, wildcard, expose, hosts) {
+        if (!g_str_has_prefix(wildcard, EXPOSE_WILDCARD) || strchr(key, '.') != NULL) continue;
+        g_autofree char *host = g_strconcat(key, ".", wildcard + strlen(EXPOSE_WILDCARD), NULL);
+        if (leads_to_key(host, key) && !has_exact_host(expose, host)) return g_steal_pointer(&host);
     }
-    return g_strdup_printf("%.*s%s%s%s.%s", scheme_size, proxy_url, key != NULL ? key : "",
-                           key != NULL ? EXPOSE_KEY_SEPARATOR : "", workload, authority);
+    static const char *const separators[] = {EXPOSE_KEY_SEPARATOR, "."};
+    for (size_t i = 0; i < G_N_ELEMENTS(separators); i++) {
+        g_autofree char *host = g_strconcat(key, separators[i], workload, ".", domain, NULL);
+        if (leads_to_key(host, key)) return g_steal_pointer(&host);
+    }
+    return NULL;
+}
+
+char *expose_workload_url(const Brood__Expose *expose, struct expose_proxy proxy,
+                          const char *workload, bool is_on_demand)
+{
+    g_autofree char *domain = expose_url_domain(proxy.url);
+    g_autofree char *host = is_on_demand && !proxy.has_key_header
+                                ? key_host(expose, domain, workload, EXPOSE_ANY_KEY)
+                                : service_host(expose, domain, workload);
+    return url_with_host(proxy.url, host);
+}
+
+char *expose_key_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
+                     const char *key)
+{
+    if (proxy.has_key_header || !is_host_name(key, strlen(key))) return NULL;
+    g_autofree char *domain = expose_url_domain(proxy.url);
+    g_autofree char *host = key_host(expose, domain, workload, key);
+    return host != NULL ? url_with_host(proxy.url, host) : NULL;
+}
+
+char *expose_child_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
+                       const char *key)
+{
+    char *url = key != NULL ? expose_key_url(expose, proxy, workload, key) : NULL;
+    return url != NULL ? url : expose_workload_url(expose, proxy, workload, false);
 }
 
 /* ---------------------------------------------------------------- the spec */

@@ -8,6 +8,13 @@
 
 #define EXPOSE_KEY_SEPARATOR "--"
 #define EXPOSE_WILDCARD "*."
+/* Stands for a key in a URL. No real host name has it, because those are in lower case. */
+#define EXPOSE_ANY_KEY "KEY"
+/* The service that `brood proxy enable` creates, and the proxy's option for a key header. */
+#define EXPOSE_PROXY_SERVICE "proxy"
+#define EXPOSE_KEY_HEADER_OPTION "key-header"
+/* These words are in the reason of a child that listens on another port than the checked one. */
+#define EXPOSE_WRONG_PORT "the program listens on port"
 /* Unless the cluster has a proxy_url. */
 #define EXPOSE_URL_DEFAULT "http://localhost:4780"
 
@@ -36,9 +43,22 @@ bool expose_split_host(char *host, const char *domain, const char **workload, co
 bool expose_url_is_valid(const char *url);
 /* The domain of such a URL, for g_free. */
 char *expose_url_domain(const char *url);
-/* The value of BROOD_URL, for g_free. `proxy_url` is valid; `key` is NULL unless the child is a
- * worker. */
-char *expose_child_url(const Brood__Expose *expose, const char *proxy_url, const char *workload,
+
+/* How visitors reach the proxy. */
+struct expose_proxy {
+    const char *url;     /* valid */
+    bool has_key_header; /* it takes keys from a header, and refuses host names that have one */
+};
+/* These return a string for g_free. The URL of a workload, or with `is_on_demand` the pattern of
+ * its keys' URLs, which has EXPOSE_ANY_KEY unless the proxy has a key header. */
+char *expose_workload_url(const Brood__Expose *expose, struct expose_proxy proxy,
+                          const char *workload, bool is_on_demand);
+/* The URL whose host name leads to this key. NULL if there is none. */
+char *expose_key_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
+                     const char *key);
+/* The value of BROOD_URL. `key` is NULL unless the child is a worker. A key without a host name can
+ * only be reached through a key header, and so gets the URL of its service. */
+char *expose_child_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
                        const char *key);
 
 #endif

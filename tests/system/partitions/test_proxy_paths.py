@@ -276,7 +276,7 @@ def test_enabling_the_proxy_again_changes_only_what_is_given_and_only_if_it_work
 
     run(cluster, "proxy", "enable", "--nodes=all", "--", "--timeout=9s")
     go_public(cluster)
-    wanted = f"https://key--notes.{DOMAIN}", [f"0.0.0.0:{PORT}", "--timeout=9s"]
+    wanted = f"https://KEY--notes.{DOMAIN}", [f"0.0.0.0:{PORT}", "--timeout=9s"]
     assert settings() == wanted
     for arguments in (["ftp://other.test", "--"], ["https://other.test", "--", "--timeout=0s"]):
         assert cluster.run("proxy", "enable", *arguments).returncode != 0
