@@ -250,4 +250,5 @@ void agent_on_assignments(const Brood__Assignments *response, bool whole, void *
     feed_all(agent, events);
     EACH_REPEATED (const Brood__Assignment, assignment, response, assignments)
         saves_on_assignment(agent->saves, assignment);
+    if (response->downloads != NULL) artifact_refs_follow(agent->artifacts, response->downloads);
 }

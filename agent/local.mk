@@ -11,6 +11,7 @@ agent_libagent_a_SOURCES = \
 	agent/reload_check.c \
 	agent/warden_events.c \
 	agent/artifacts/artifact_refs.c agent/artifacts/artifact_refs.h \
+	agent/artifacts/workload_downloads.c agent/artifacts/workload_downloads.h \
 	agent/artifacts/cache.c agent/artifacts/cache.h \
 	agent/artifacts/install.c agent/artifacts/install.h \
 	agent/checks/check_command.c agent/checks/check_command.h \

@@ -4796,6 +4796,7 @@ components:
         can_await_surge: {"type": "boolean", "description": "With `shutting_down`: the children keep running, and stay in discovery, for as long as responses have `awaits_surge`."}
         sequence: {"type": "integer", "format": "int64", "description": "Increases with each report in a session. A report that arrives after a newer one is ignored."}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateRequest"}, "description": "Applied before the statuses."}
+        downloads: {"type": "array", "items": {"$ref": "#/components/schemas/DownloadResult"}}
     ApiAccess:
       type: "object"
       nullable: true
@@ -5045,13 +5046,14 @@ components:
         files: {"$ref": "#/components/schemas/FilesAssignment"}
     Assignments:
       type: "object"
-      required: ["index", "session", "assignments", "states", "sweep_index"]
+      required: ["index", "session", "assignments", "states", "sweep_index", "downloads"]
       properties:
         index: {"type": "integer", "format": "int64", "description": "Pass this as the index of the next request."}
         session: {"type": "integer", "format": "int64"}
         assignments: {"type": "array", "items": {"$ref": "#/components/schemas/Assignment"}}
         states: {"type": "array", "items": {"$ref": "#/components/schemas/StateResponse"}, "description": "The stored states for new assignments, up to a total size. The agent requests the others in a report. Also the changes of inboxes."}
         sweep_index: {"type": "integer", "format": "int64", "nullable": true, "description": "Increases when copies on the node may have to be erased or saved again, which the agent finds out by a sweep."}
+        downloads: {"$ref": "#/components/schemas/Downloads"}
     AwaitedCalls:
       type: "object"
       description: "The recipients, as the child has written them, of the calls whose replies its process is waiting for."
@@ -5617,6 +5619,25 @@ components:
       properties:
         by: {"type": "string", "maxLength": 1024}
         reason: {"type": "string", "maxLength": 1024}
+    Download:
+      type: "object"
+      description: "The image and the artifacts of a workload that may start on the node at any time."
+      properties:
+        workload: {"type": "string"}
+        sets: {"type": "array", "items": {"$ref": "#/components/schemas/ArtifactSet"}, "description": "Empty if neither they nor `index` have changed since the index of the request."}
+        index: {"type": "integer", "format": "int64", "nullable": true, "description": "A release waits for a `DownloadResult` with this index."}
+    DownloadResult:
+      type: "object"
+      required: ["workload", "index"]
+      properties:
+        workload: {"type": "string"}
+        index: {"type": "integer", "format": "int64"}
+        error: {"type": "string", "maxLength": 1024, "description": "Absent if the files are installed."}
+    Downloads:
+      type: "object"
+      nullable: true
+      properties:
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/Download"}}
     DrainPlan:
       type: "object"
       description: "What a drain would do in the present state of the cluster."

@@ -15,6 +15,7 @@
 #include "lib/base/error.h"
 #include "lib/base/threads/background.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/inboxes.h"
 
 #include <string.h>
@@ -97,12 +98,16 @@ static void wake_cluster(struct http_thread *thread, uint64_t cluster_index, GPt
     }
 }
 
-/* Messages are too frequent to have events. */
-static void wake_for_inboxes(struct http_thread *thread, GPtrArray *woken)
+/* Messages are too frequent to have events, and downloads would need one for each node. */
+static void wake_agents(struct http_thread *thread, GPtrArray *woken)
 {
     const struct state *state = shared_state_read(thread->plane->state);
     EACH_CHILD (child, walk_all_inbox_news(state, thread->notified_inbox_index))
         waiters_wake_assignments(thread->waiters, child->node, child->assigned->inbox_index, woken);
+    if (state_downloads_index(state) > thread->notified_inbox_index)
+        EACH_NODE (node, state, NULL)
+            waiters_wake_assignments(thread->waiters, node->name, state_downloads_index(state),
+                                     woken);
     thread->notified_inbox_index = state_index(state);
     shared_state_done(thread->plane->state);
 }
@@ -124,7 +129,7 @@ static void notify_waiters(struct http_thread *thread)
         }
         g_ptr_array_set_size(events, 0);
     }
-    wake_for_inboxes(thread, woken);
+    wake_agents(thread, woken);
     wake_cluster(thread, changes.cluster_index, woken);
     waiters_wake_index(thread->waiters, changes.index, woken);
     request_wake_all(woken, WAKE_EVENT);

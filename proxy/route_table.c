@@ -506,7 +506,7 @@ enum cause routes_resolve(const struct routes *routes, const char *host, struct 
     if (source.is_header && workload->on_demand) key = source.value;
     if (workload->on_demand != (key != NULL)) return CAUSE_UNKNOWN_HOST;
     struct fault fault;
-    if (key != NULL && !key_check(key, &fault)) return CAUSE_UNKNOWN_KEY;
+    if (key != NULL && !key_check_requested(key, &fault)) return CAUSE_UNKNOWN_KEY;
 
     g_strlcpy(target->name, workload->name, sizeof target->name);
     if (key != NULL) g_strlcat(target->name, "/", sizeof target->name);

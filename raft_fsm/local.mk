@@ -93,6 +93,8 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/rollout/suspension.c raft_fsm/rollout/suspension.h \
 	raft_fsm/rollout/canary.c raft_fsm/rollout/canary.h \
 	raft_fsm/rollout/wake.c raft_fsm/rollout/wake.h \
+	raft_fsm/rollout/release_downloads.c raft_fsm/rollout/release_downloads.h \
+	raft_fsm/rollout/temporary_key.c raft_fsm/rollout/temporary_key.h \
 	raft_fsm/rollout/worker_trial.c raft_fsm/rollout/worker_trial.h \
 	raft_fsm/snapshot/application_snapshot.c raft_fsm/snapshot/application_snapshot.h \
 	raft_fsm/snapshot/rollout_snapshot.c raft_fsm/snapshot/rollout_snapshot.h \
@@ -117,6 +119,7 @@ raft_fsm_libraft_fsm_a_SOURCES = \
 	raft_fsm/store/rollouts.c raft_fsm/store/rollouts.h \
 	raft_fsm/store/rollouts_internal.h \
 	raft_fsm/store/dependents.c raft_fsm/store/dependents.h \
+	raft_fsm/store/downloads.c raft_fsm/store/downloads.h \
 	raft_fsm/store/drift.c raft_fsm/store/drift.h \
 	raft_fsm/store/dynamic_users.c raft_fsm/store/dynamic_users.h \
 	raft_fsm/store/era.c raft_fsm/store/era.h \

@@ -1,4 +1,5 @@
 #include "agent/artifacts/artifact_refs.h"
+#include "agent/artifacts/workload_downloads.h"
 #include "lib/base/clock.h"
 #include "lib/base/deadline.h"
 #include "lib/base/message.h"
@@ -40,8 +41,9 @@ struct need {
 struct artifact_refs {
     struct artifact_refs_options options;
     struct artifact_cache *cache; /* NULL until a child has artifacts */
-    GHashTable *children;         /* name → struct need */
-    GTree *due;                   /* the struct need that have a due time, by that time */
+    struct workload_downloads *downloads;
+    GHashTable *children; /* name → struct need */
+    GTree *due;           /* the struct need that have a due time, by that time */
     struct deadline timer;
 };
 
@@ -124,9 +126,9 @@ static struct artifact_request *request_new(const struct artifact_refs *refs,
     return request;
 }
 
-static struct artifact_fetch *fetch_begin(struct artifact_refs *refs,
-                                          Brood__ArtifactSet *const *sets, size_t count,
-                                          artifact_fetched *done, void *data)
+struct artifact_fetch *artifact_refs_fetch(struct artifact_refs *refs,
+                                           Brood__ArtifactSet *const *sets, size_t count,
+                                           artifact_fetched *done, void *data)
 {
     struct artifact_fetch *fetch = g_new(struct artifact_fetch, 1);
     *fetch = (struct artifact_fetch){G_QUEUE_INIT, done, data};
@@ -159,8 +161,8 @@ static void prefetch(struct need *need)
         manager_assignment(need->refs->options.manager, need->name);
     set_due(need, NEVER);
     if (assignment != NULL && assignment->n_fetch > 0)
-        need->fetch =
-            fetch_begin(need->refs, assignment->fetch, assignment->n_fetch, on_prefetched, need);
+        need->fetch = artifact_refs_fetch(need->refs, assignment->fetch, assignment->n_fetch,
+                                          on_prefetched, need);
 }
 
 static void on_timer(void *data)
@@ -176,9 +178,10 @@ static void on_timer(void *data)
     if (g_hash_table_size(refs->children) < before) artifact_cache_trim(refs->cache);
 }
 
-static void list_needed(GHashTable *folders, void *data)
+static void list_needed(GHashTable *folders, bool disk_full, void *data)
 {
     const struct artifact_refs *refs = data;
+    if (!disk_full) workload_downloads_list(refs->downloads, folders);
     EACH_HASH_VALUE (const struct need, need, refs->children)
         EACH_HASH_KEY (char, folder, need->folders)
             g_hash_table_add(folders, folder);
@@ -240,6 +243,13 @@ void artifact_refs_update(struct artifact_refs *refs, const char *name)
     if (assignment->n_fetch > 0) set_due(need, clock_boot_ms());
 }
 
+void artifact_refs_follow(struct artifact_refs *refs, const Brood__Downloads *downloads)
+{
+    if (downloads->n_items > 0) open_cache(refs);
+    workload_downloads_follow(refs->downloads, downloads);
+    if (refs->cache != NULL) artifact_cache_trim(refs->cache);
+}
+
 void artifact_refs_evict(struct artifact_refs *refs)
 {
     open_cache(refs);
@@ -256,7 +266,7 @@ struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Bro
         has_all = artifact_cache_has(refs->cache, *folder);
     if (has_all) return NULL;
     g_autoptr(GPtrArray) sets = spec_artifact_sets(spec);
-    return fetch_begin(refs, (Brood__ArtifactSet **)sets->pdata, sets->len, done, data);
+    return artifact_refs_fetch(refs, (Brood__ArtifactSet **)sets->pdata, sets->len, done, data);
 }
 
 void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *status)
@@ -275,6 +285,7 @@ struct artifact_refs *artifact_refs_open(struct artifact_refs_options options)
     refs->options.cache.data = refs;
     refs->due = g_tree_new(compare_due);
     refs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
+    refs->downloads = workload_downloads_open(options.loop, refs, options.session);
     deadline_open(&refs->timer, options.loop, on_timer, refs);
     return refs;
 }
@@ -283,6 +294,7 @@ void artifact_refs_close(struct artifact_refs *refs)
 {
     if (refs == NULL) return;
     g_hash_table_unref(refs->children);
+    workload_downloads_close(refs->downloads);
     g_tree_unref(refs->due);
     if (refs->cache != NULL) artifact_cache_close(refs->cache);
     deadline_close_and_free(&refs->timer);

@@ -13,7 +13,7 @@
 struct artifact_refs_options {
     uv_loop_t *loop;
     const struct manager *manager;
-    const struct session *session; /* its servers have the blobs */
+    struct session *session; /* its servers have the blobs */
     const char *node;
     struct tls_watch *tls;
     struct artifact_cache_options cache; /* without `list_needed` */
@@ -29,11 +29,17 @@ void artifact_refs_close(struct artifact_refs *refs);
 
 /* Call it when the child's assignment is new, has changed, or is gone. */
 void artifact_refs_update(struct artifact_refs *refs, const char *name);
+/* Call it with each list that the servers send: see workload_downloads.h. */
+void artifact_refs_follow(struct artifact_refs *refs, const Brood__Downloads *downloads);
 /* Removes all directories that no child needs. */
 void artifact_refs_evict(struct artifact_refs *refs);
 /* Call before a start. Returns NULL if the child's image and artifacts are installed. Otherwise
  * installs them, and calls `done` in a later loop iteration, after which the result is invalid. */
 struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
+                                           artifact_fetched *done, void *data);
+/* The same for these directories, but `done` is called even if they exist. `count` is not 0. */
+struct artifact_fetch *artifact_refs_fetch(struct artifact_refs *refs,
+                                           Brood__ArtifactSet *const *sets, size_t count,
                                            artifact_fetched *done, void *data);
 /* `done` is not called. */
 void artifact_fetch_cancel(struct artifact_fetch *fetch);

@@ -249,13 +249,14 @@ static int compare_ages(const void *a, const void *b)
 static void remove_oldest(struct artifact_cache *cache)
 {
     g_autoptr(GList) entries = g_list_sort(g_hash_table_get_values(cache->entries), compare_ages);
-    uint64_t bytes = 0, bytes_max = cache->disk_full ? 0 : cache->options.bytes_max;
+    bool disk_full = cache->disk_full;
+    uint64_t bytes = 0, bytes_max = disk_full ? 0 : cache->options.bytes_max;
     cache->disk_full = false;
     EACH_LINKED (const struct entry, entry, entries)
         bytes += entry->bytes;
     if (bytes <= bytes_max) return;
     g_autoptr(GHashTable) needed = g_hash_table_new(g_str_hash, g_str_equal);
-    cache->options.list_needed(needed, cache->options.data);
+    cache->options.list_needed(needed, disk_full, cache->options.data);
     EACH_LINKED (const struct entry, entry, entries) {
         if (bytes <= bytes_max) break;
         if (g_hash_table_contains(needed, entry->folder)) continue;

@@ -11,8 +11,9 @@ struct artifact_cache_options {
     const char *data_dir; /* the agent's */
     const char *unpacker; /* see artifacts_install */
     uint64_t bytes_max;   /* above this, the oldest unused directories are removed */
-    /* Adds the names of the directories to keep to the set `folders`, which borrows them. */
-    void (*list_needed)(GHashTable *folders, void *data);
+    /* Adds the names of the directories to keep to the set `folders`, which borrows them. With
+     * `disk_full`, only those that children need. */
+    void (*list_needed)(GHashTable *folders, bool disk_full, void *data);
     void *data;
 };
 

@@ -11,6 +11,7 @@
 #include "lib/base/files/tenancy.h"
 #include "lib/base/message.h"
 #include "lib/model/manifest/key_files.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include <fcntl.h>
 #include <stdio.h>
@@ -68,6 +69,17 @@ static Brood__DataItem *add_item(struct job *job, const char *name, const char *
     return item;
 }
 
+/* The name of the temporary key that has left the entry of data/ or of the inventory, for g_free;
+ * or NULL if it is another child's. */
+static char *temporary_owner(const char *entry)
+{
+    uint64_t key_index;
+    g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
+    g_autofree char *name = files_name_of_entry(stem);
+    if (name == NULL || !key_name_is_temporary(name)) return NULL;
+    return key_files_parse(name, &key_index) ?: g_steal_pointer(&name);
+}
+
 /* Lists the inventory. A sweep instead drops the entries whose directories have been deleted. */
 static void scan_key_directories(struct job *job, uint64_t until_ms)
 {
@@ -86,6 +98,8 @@ static void scan_key_directories(struct job *job, uint64_t until_ms)
         if (path != NULL && job->done != NULL) {
             Brood__DataItem *item = add_item(job, name, "directory", path, until_ms);
             MESSAGE_APPEND(item, state_directories, g_strdup(path));
+        } else if (path != NULL && key_name_is_temporary(owner)) {
+            add_item(job, owner, "directory", path, until_ms);
         } else if (path == NULL && job->done == NULL) {
             /* A worker's data directory exists throughout its start, which must keep its stamp. */
             g_autofree char *data = data_directory_path(job->top, owner);
@@ -114,6 +128,11 @@ static void scan(void *data)
             bool is_listed = job->done != NULL || (is_logs ? has_expired(job, path)
                                                            : !directory_has_files(AT_FDCWD, path));
             g_autofree char *owner = is_listed ? files_name_of_entry(name) : NULL;
+            char *temporary = job->done == NULL && !is_logs ? temporary_owner(name) : NULL;
+            if (temporary != NULL) {
+                g_free(owner);
+                owner = temporary;
+            }
             if (owner != NULL) add_item(job, owner, is_logs ? "logs" : "data", path, until_ms);
             job->scanned++;
         }
@@ -121,8 +140,38 @@ static void scan(void *data)
     scan_key_directories(job, until_ms);
 }
 
-/* A sweep uses only rmdir on the data directory, so it cannot delete data. A deletion renames it
- * first, so that no child ever starts with half of its files. */
+/* Where the declared directory of an entry in the inventory is now, for g_free; or NULL. */
+static char *find_declared(const char *link, const char *entry)
+{
+    uint64_t key_index;
+    g_autofree char *stem = g_strndup(entry, strcspn(entry, "+"));
+    g_autofree char *name = files_name_of_entry(stem);
+    g_autofree char *owner = key_files_parse(name, &key_index);
+    g_autofree char *declared = g_file_read_link(link, NULL);
+    return owner != NULL && declared != NULL ? tenancy_find(declared, key_index) : NULL;
+}
+
+/* Erases what all temporary keys of the job's name have left. None of them will start again. */
+static bool erase_temporary_keys(const struct job *job, GError **error)
+{
+    for (int is_declared = 0; is_declared <= 1; is_declared++) {
+        g_autofree char *parent =
+            g_build_filename(job->top, is_declared ? KEY_DIRECTORIES : "data", NULL);
+        g_autoptr(GDir) entries = g_dir_open(parent, 0, NULL);
+        EACH_FILE_NAME (entry, entries) {
+            g_autofree char *owner = temporary_owner(entry);
+            if (g_strcmp0(owner, job->name) != 0) continue;
+            g_autofree char *own = g_build_filename(parent, entry, NULL);
+            g_autofree char *path = is_declared ? find_declared(own, entry) : g_strdup(own);
+            if (path != NULL && !folder_remove(path, error)) return false;
+        }
+    }
+    return true;
+}
+
+/* A sweep uses only rmdir on the data directory, so it cannot delete data, except for that of a
+ * temporary key. A deletion renames it first, so that no child ever starts with half of its files.
+ */
 static void remove_directories(void *argument)
 {
     struct job *job = argument;
@@ -132,7 +181,10 @@ static void remove_directories(void *argument)
     g_autofree char *deleted = g_strconcat(job->top, "/data/" DELETED_DATA_PREFIX, entry, NULL);
     g_autofree char *mark = data_directory_owner_mark(data);
     g_autoptr(GError) error = NULL;
-    if (job->done == NULL) {
+    if (job->done == NULL && key_name_is_temporary(job->name)) {
+        if (erase_temporary_keys(job, &error)) unlink(mark);
+        if (error == NULL && has_expired(job, logs)) folder_remove(logs, &error);
+    } else if (job->done == NULL) {
         if (rmdir(data) == 0) unlink(mark);
         if (has_expired(job, logs)) folder_remove(logs, &error);
     } else if (folder_remove(deleted, &error)) {
@@ -187,8 +239,8 @@ static void on_finished(void *data, bool abandoned)
         if (job->name != NULL) {
             g_hash_table_remove(job->directories->busy, job->name);
             const struct child_directories_options *options = &job->directories->options;
-            options->removed(job->name, job->done != NULL && job->fault.code == FAULT_NONE,
-                             options->data);
+            bool deletes = job->done != NULL || key_name_is_temporary(job->name);
+            options->removed(job->name, deletes && job->fault.code == FAULT_NONE, options->data);
         } else if (job->done == NULL) {
             job->directories->is_scanning = false;
             job->directories->pause_ms = job->scanned * SWEEP_PAUSE_MS;

@@ -5,6 +5,7 @@
 #include "lib/base/handles.h"
 #include "lib/base/message.h"
 #include "lib/base/threads/resolver.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/spec.h"
 #include <inttypes.h>
 #include <malloc.h>
@@ -38,6 +39,8 @@ struct session {
     char *wrong_cluster; /* see session_wrong_cluster */
     struct reports *reports;
     struct report_writes writes;
+    GPtrArray *downloads; /* Brood__DownloadResult that have yet to arrive */
+    guint downloads_sent; /* how many of them the last report had */
     struct session_hooks hooks;
     struct lease lease;
     struct renewer *renewer;
@@ -304,6 +307,7 @@ static void reported(struct session *session, const Brood__ReportResponse *resul
 {
     endpoints_succeeded(session->reporting.endpoints);
     session->report_failed = false;
+    g_ptr_array_remove_range(session->downloads, 0, session->downloads_sent);
     session->min_index = MAX(session->min_index, result->index);
     if (!result->awaits_surge) session->leave_acknowledged = session->leave_sent;
     reports_arrived(session->reports, session->hooks.ended_known, session->hooks.data);
@@ -323,7 +327,7 @@ static bool has_report(const struct session *session)
      * agent died after the report and the next agent inherited the lease. */
     if (session->leave == NOTICE_FINAL && !session->lease_given_up) return false;
     return session->leave != session->leave_acknowledged || reports_ready(session->reports) ||
-           session->writes.are_waiting(session->writes.data);
+           session->downloads->len > 0 || session->writes.are_waiting(session->writes.data);
 }
 
 static void report_by(struct session *session, uint64_t due_ms)
@@ -383,6 +387,9 @@ static void session_send_reports(void *data)
     if (allows_statuses)
         report.children = (Brood__ChildStatus **)(uintptr_t)reports_begin_batch(session->reports,
                                                                                 &report.n_children);
+    session->downloads_sent = MIN(session->downloads->len, LIMIT_REPORT_CHILDREN);
+    report.downloads = (Brood__DownloadResult **)session->downloads->pdata;
+    report.n_downloads = session->downloads_sent;
     /* The final report ends the session, so it must follow all statuses and their states. */
     bool is_early = session->leave == NOTICE_FINAL && reports_remain(session->reports);
     session->leave_sent = is_early ? NOTICE_ANNOUNCED : session->leave;
@@ -400,6 +407,12 @@ void session_report(struct session *session, uint64_t wait_ms)
     if (session->reporting.call == NULL) report_by(session, due_ms);
     else if (session->report_due_ms == 0 || due_ms < session->report_due_ms)
         session->report_due_ms = due_ms;
+}
+
+void session_report_download(struct session *session, const Brood__DownloadResult *result)
+{
+    g_ptr_array_add(session->downloads, message_copy(&result->base));
+    session_report(session, 0);
 }
 
 void session_announce_leave(struct session *session, uint64_t limit_ms, uint64_t surge_ms)
@@ -690,6 +703,7 @@ static void session_free(void *data)
     endpoints_free(session->servers);
     endpoints_free(session->poll_servers);
     message_free(session->witness);
+    g_ptr_array_unref(session->downloads);
     g_free(session->known_servers);
     g_free(session->cluster_id);
     g_free(session->wrong_cluster);
@@ -706,6 +720,7 @@ struct session *session_open(uv_loop_t *loop, const char *servers, struct tls_wa
                                                 on_refused, on_renewal_failed, on_given_up};
     session->node = g_strdup(node);
     session->reports = reports;
+    session->downloads = g_ptr_array_new_with_free_func(message_free);
     session->hooks = *hooks;
     session->servers = endpoints_new(servers);
     session->poll_servers = endpoints_new(servers);

@@ -101,6 +101,8 @@ struct renewer *session_renewer(const struct session *session);
 
 /* Sends the queued statuses within `wait_ms`, together with any that come meanwhile. */
 void session_report(struct session *session, uint64_t wait_ms);
+/* Sends a copy of the result with the next report, and again until one has arrived. */
+void session_report_download(struct session *session, const Brood__DownloadResult *result);
 /* Tells the servers that the node is shutting down. SESSION_ANNOUNCED follows once: when they have
  * acknowledged it, or after `limit_ms`. The servers may postpone that for `surge_ms` while surge
  * replicas start. Polls, reports and renewals go on. */

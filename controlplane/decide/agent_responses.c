@@ -10,6 +10,7 @@
 #include "raft_fsm/child/file_copies.h"
 #include "raft_fsm/child/sibling_order.h"
 #include "raft_fsm/child/state_writes.h"
+#include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/inboxes.h"
@@ -86,6 +87,7 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
         if (records != NULL) g_hash_table_insert(collected->secrets, child, records);
     }
     collected->strays = state_strays(state, NULL, name);
+    collected->downloads = node != NULL ? state_node_downloads(state, node, index) : NULL;
 }
 
 void agent_assignments_clear(struct agent_assignments *collected)
@@ -99,6 +101,7 @@ void agent_assignments_clear(struct agent_assignments *collected)
     g_clear_pointer(&collected->inbox_news, g_ptr_array_unref);
     g_clear_pointer(&collected->secrets, g_hash_table_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
+    g_clear_pointer(&collected->downloads, message_free);
 }
 
 static void add_artifacts(Brood__Assignment *assignment, const struct child_record *child)
@@ -303,7 +306,7 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     /* The response is complete up to our index, so the agent continues from there. If nothing is
      * new it keeps its index, which may be ahead of this server. It must also get past a change
      * whose child has left the node since, or that change would end each of its polls at once. */
-    bool has_news = all->len > 0 || collected->has_changed ||
+    bool has_news = all->len > 0 || collected->has_changed || collected->downloads != NULL ||
                     collected->sweep_index > collected->after ||
                     (collected->inbox_news != NULL && collected->inbox_news->len > 0);
     bool keeps_index = collected->after > 0 && !has_news;
@@ -312,6 +315,8 @@ Brood__Assignments *agent_assignments_response(const struct agent_assignments *c
     if (collected->sweep_index != 0) MESSAGE_SET(response, sweep_index, collected->sweep_index);
     response->assignments = (Brood__Assignment **)g_ptr_array_steal(all, &response->n_assignments);
     add_states(response, collected);
+    if (collected->downloads != NULL)
+        response->downloads = message_copy(&collected->downloads->base);
     return response;
 }
 

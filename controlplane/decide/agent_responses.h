@@ -23,6 +23,7 @@ struct agent_assignments {
     GPtrArray *inbox_news; /* likewise, those whose inboxes have changed; NULL if `after` is 0 */
     GHashTable *secrets;   /* child → GPtrArray of its Brood__SecretRecord * */
     GPtrArray *strays;     /* Brood__Stray * */
+    Brood__Downloads *downloads; /* see state_node_downloads */
 };
 void agent_assignments_collect(struct agent_assignments *collected, const struct state *state,
                                const char *node, uint64_t index);

@@ -12,7 +12,7 @@
 /* Each message may create and wake a key. */
 static size_t weigh_report(const Brood__AgentReport *report)
 {
-    size_t weight = report->n_children;
+    size_t weight = report->n_children + report->n_downloads;
     EACH_REPEATED (const Brood__StateRequest, request, report, states)
         weight += request->n_operations;
     return weight;

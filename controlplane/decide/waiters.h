@@ -78,7 +78,7 @@ bool waiters_want_groups(const struct waiters *waiters);
  * of the table. */
 void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken);
-/* Wakes the polls of a node for a change of an inbox at `index`, which has no event. */
+/* Wakes the polls of a node for a change at `index`, which has no event. */
 void waiters_wake_assignments(struct waiters *waiters, const char *node, uint64_t index,
                               GPtrArray *woken);
 /* Wakes all waiters of a kind, after a change that no event reports. */

@@ -370,6 +370,9 @@ void agents_report(struct request *request)
     } else if (report.report->n_states > LIMIT_REPORT_CHILDREN) {
         response_problem(request, FAULT_INVALID, "/states",
                          "a report must not list more than %d states", LIMIT_REPORT_CHILDREN);
+    } else if (report.report->n_downloads > LIMIT_REPORT_CHILDREN) {
+        response_problem(request, FAULT_INVALID, "/downloads",
+                         "a report must not list more than %d downloads", LIMIT_REPORT_CHILDREN);
     } else if (!report.report->has_session) {
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
     } else if (check_state_names(request, report.report)) {

@@ -8,6 +8,7 @@
 #include "http/handling/request_write.h"
 #include "lib/base/message.h"
 #include "lib/model/json/json.h"
+#include "raft_fsm/store/downloads.h"
 
 static char *render(const struct state *state, const Brood__Blob *blob)
 {
@@ -85,14 +86,16 @@ static bool names_blob(const struct child_record *child, const struct spec *stor
 void agents_blob(struct request *request)
 {
     const char *node = request->arguments[0], *sum = request->arguments[1];
-    g_autoptr(GPtrArray) children = state_assigned(request_read_lock(request), node, 0);
+    const struct state *state = request_read_lock(request);
+    const struct node_record *record = state_node(state, node);
+    bool is_needed = record != NULL && state_node_downloads_blob(state, record, sum);
+    g_autoptr(GPtrArray) children = state_assigned(state, node, 0);
     request_read_unlock(request);
     EACH_POINTER (const struct child_record, child, children) {
-        if (!names_blob(child, child->spec, sum) &&
-            !names_blob(child, child_assigned_spec(child), sum))
-            continue;
-        send_blob(request, sum);
-        return;
+        if (is_needed) break;
+        is_needed = names_blob(child, child->spec, sum) ||
+                    names_blob(child, child_assigned_spec(child), sum);
     }
-    response_problem(request, FAULT_NOT_FOUND, "", "no child on this node uses that blob");
+    if (is_needed) send_blob(request, sum);
+    else response_problem(request, FAULT_NOT_FOUND, "", "no child on this node uses that blob");
 }

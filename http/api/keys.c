@@ -27,7 +27,7 @@ struct child_record *keys_find(const struct request *request, const struct state
                                struct fault *fault)
 {
     const char *service = request->arguments[0], *key = request->arguments[1];
-    if (!key_check(key, fault)) return NULL;
+    if (!key_check_requested(key, fault)) return NULL;
     if (!check_service(request, state, fault)) return NULL;
     g_autofree char *name = key_name(service, key);
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);

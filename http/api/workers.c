@@ -463,7 +463,7 @@ static bool check_callee(const struct state *state, const char *service, const c
                          const char *name, struct fault *fault)
 {
     if (!name_check(service, "/name", fault)) return false;
-    if (!key_check(key, fault)) return false;
+    if (!key_check_requested(key, fault)) return false;
     const struct workload *record = state_service(state, service);
     if (record == NULL || record->wanted->spec->channel || state_child(state, name) != NULL)
         return true;

@@ -387,7 +387,7 @@ char *render_name_text(const struct child_view *view)
     message.ports = pointers;
     message.n_local_ports = child->port_count - message.n_ports;
     message.local_ports = pointers + message.n_ports;
-    bool is_hidden = trial_hides_ports(child);
+    bool is_hidden = trial_hides_ports(child) || child_is_temporary_key(child);
     if (is_hidden) message.n_ports = message.n_local_ports = 0;
     SET_NONZERO(&message, epoch, child->epoch);
     SET_NONZERO(&message, fence, child_fencing_token(child));

@@ -6,6 +6,7 @@
 #include "http/core/thread_state.h"
 #include "http/forward/forward.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/keys.h"
@@ -187,6 +188,7 @@ static bool has_changed(const struct state *state, const struct waiter_interest 
     switch (interest->kind) { /* some responses are known without looking at events */
     case WAITER_ASSIGNMENTS:
         return state_node_wanted_index(state, interest->name) > index ||
+               state_downloads_index(state) > index ||
                state_has_inbox_news(state, interest->name, index);
     case WAITER_CHILD: {
         const struct child_record *child = state_child(state, interest->name);

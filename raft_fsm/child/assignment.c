@@ -238,6 +238,7 @@ static bool record_outcomes(struct state *state, const struct child_record *chil
                         status->leftovers, NULL);
         state_record_child(state, child, "leftovers_stopped", text);
     }
+    if (child_is_temporary_key(child) && child->removing) return false; /* it had little time */
     if (status->stop_failure != NULL) record_stop_failure(state, child, status->stop_failure);
     if (status->stop_error == NULL) return false;
     state->kills += 1;

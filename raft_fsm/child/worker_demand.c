@@ -224,11 +224,14 @@ void worker_apply_exit(struct state *state, const struct child_record *old,
                        struct child_record *next, const Brood__ChildStatus *status)
 {
     bool was_never_ready = old->spec->has_readiness && old->reported_state != CHILD(RUNNING);
-    bool is_early = was_never_ready || status->ran_ms < AT_ONCE_MS;
+    /* Nothing says yet whether the program of a new service is meant to keep running. */
+    bool may_be_brief =
+        child_is_temporary_key(old) && !service_has_working_key(state, old->spec->service, 0);
+    bool is_early = was_never_ready || (status->ran_ms < AT_ONCE_MS && !may_be_brief);
     const struct step *step = state_step(state, old->name);
     bool is_usual = usually_exits_at_once(state, old);
     bool has_untried_parameters = old->rare->parameters_index != 0 && old->rare->worked_spec == 0;
-    bool is_tried = (is_watched(step) && step->disrupts) || has_untried_parameters;
+    bool is_tried = (is_watched(step) && (step->disrupts || step->wakes)) || has_untried_parameters;
     if (is_early && is_tried && !is_usual) {
         child_give_up(state, next, "it exited successfully, but is expected to keep running");
         return;

@@ -79,7 +79,7 @@ void worker_put_to_sleep(struct state *state, const struct child_record *worker,
 void key_delete(struct state *state, const struct child_record *worker)
 {
     g_assert(worker->is_worker);
-    if (!worker->removing)
+    if (!worker->removing && !child_is_temporary_key(worker))
         key_table_keep_receipts(state_key_table(state, worker->spec->service), worker->name,
                                 worker->stored, state->steady_ms);
     child_erase(state, worker);

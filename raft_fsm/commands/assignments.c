@@ -12,6 +12,7 @@
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/awaited_keys.h"
 #include "raft_fsm/rollout/inbox_delivery.h"
+#include "raft_fsm/rollout/release_downloads.h"
 #include "raft_fsm/store/data_locations.h"
 #include <string.h>
 
@@ -117,6 +118,8 @@ void apply_report(struct state *state, const Brood__Report *command, struct appl
     }
     EACH_REPEATED (const Brood__ChildStatus, status, command->report, children)
         result->changed |= child_apply_status(state, command->node, status);
+    EACH_REPEATED (const Brood__DownloadResult, download, command->report, downloads)
+        result->changed |= downloads_apply_result(state, command->node, download);
     if (command->report->leaving) {
         node_leaves(state, command->node);
         result->changed = true;

@@ -197,7 +197,7 @@ static bool check_service(const struct state *state, const Brood__KeyRequest *co
                           struct fault *fault)
 {
     const struct workload *workload = state_workload(state, command->service);
-    if (!key_check(command->key, fault)) return false;
+    if (!key_check_requested(command->key, fault)) return false;
     if (workload == NULL) return state_no_workload(state, command->service, fault);
     if (workload->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
@@ -217,7 +217,7 @@ bool check_key_creation(const struct state *state, const Brood__KeyRequest *comm
 bool check_key_request(const struct state *state, const Brood__KeyRequest *command,
                        struct apply_result *result)
 {
-    if (!key_check(command->key, &result->fault)) return false;
+    if (!key_check_requested(command->key, &result->fault)) return false;
     g_autofree char *name = key_name(command->service, command->key);
     bool is_of_removed = command->kind == KEY_REQUEST(PURGE) && removed_key_is_kept(state, name);
     if (!is_of_removed && !check_service(state, command, &result->fault)) return false;

@@ -6,6 +6,7 @@
 #include "lib/model/manifest/manifest.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/commands/rollback_request.h"
+#include "raft_fsm/rollout/release_downloads.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/store/step_index.h"
 
@@ -102,6 +103,7 @@ static void resume(struct state *state, struct rollout *rollout)
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !returns))
             step_enter(state, step, STEP(WAITING));
     }
+    downloads_retry(state, rollout);
     while (head->n_failing > 0)
         message_free(head->failing[--head->n_failing]);
     rollout_enter(state, rollout, ROLLOUT(RUNNING), "");

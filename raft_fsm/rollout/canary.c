@@ -4,6 +4,7 @@
 #include "raft_fsm/rollout/canary.h"
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/rollout/release_downloads.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/store/runs.h"
@@ -272,8 +273,8 @@ static bool is_held_back(const struct state *state, const struct change *change,
     const Brood__Rollout *head = change->rollout->head;
     bool tries_sleeper = change->canary_state.uses_sleeper && !change->canary_state.has_passed;
     return rollout_deploys(change->rollout) &&
-           (head->state == ROLLOUT(PAUSED) || tries_sleeper || canary_needs_promotion(change) ||
-            canary_postpones(state, change));
+           (head->state == ROLLOUT(PAUSED) || tries_sleeper || change_is_downloading(change) ||
+            canary_needs_promotion(change) || canary_postpones(state, change));
 }
 
 const struct revision *canary_accepted(const struct state *state, const struct workload *workload)

@@ -6,9 +6,11 @@
 #include "lib/model/manifest/manifest_rollout.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/adoption.h"
+#include "raft_fsm/rollout/release_downloads.h"
 #include "raft_fsm/rollout/rollout.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/applications.h"
+#include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/releases.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/secret_store.h"
@@ -299,6 +301,7 @@ static uint64_t begin(struct state *state, struct rollout *draft, const GArray *
             secrets_follow_rollback(state, change->name, from, to);
     }
     MESSAGE_SET(draft->head, release, is_release(draft));
+    downloads_begin(state, draft);
     draft->progress_index = state->index;
     rollout_defer_if_large(draft);
     state_load_rollout(state, draft);
@@ -444,7 +447,7 @@ static struct revision *revision_of_entry(const struct state *state,
 static void keep_adopted(struct change *change)
 {
     for (size_t i = 0; change->from == NULL && i < change->step_count; i++)
-        if (change_step(change, i)->action == STEP_ACTION(UPDATE))
+        if (change_step(change, i)->action == STEP_ACTION(UPDATE) && !change_step(change, i)->wakes)
             revision_set(&change->from, change->to);
 }
 
@@ -471,7 +474,10 @@ static bool has_way_back(const struct state *state, const struct change *change)
     if (workload_ran_well(state, now) || now->last_good != NULL) return true;
     if (!spec_equal(change->from->spec, now->wanted->spec)) return true;
     /* A revision that no request has tried yet is better than one that has failed. */
-    if (now->wanted->count == COUNT_ON_DEMAND && state_key_totals(state, change->name).awake == 0 &&
+    const struct rollout *last = state_rollout(state, now->spec_index);
+    bool has_failed = last != NULL && last->head->state == ROLLOUT(FAILED);
+    if (now->wanted->count == COUNT_ON_DEMAND && !has_failed &&
+        state_key_totals(state, change->name).awake == 0 &&
         service_total_failure(state, change->name, state->steady_ms) == NULL)
         return true;
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
@@ -491,6 +497,14 @@ static void set_first_release_defaults(const struct state *state, struct rollout
         if (!update->has_on_failure && update->canary == 0)
             MESSAGE_SET(update, on_failure, ON_FAILURE(CONTINUE));
     }
+}
+
+/* Whether a workload (which may be NULL) that starts later has yet to show that it can start. */
+static bool is_unproven(const struct state *state, const struct workload *now,
+                        const struct revision *to)
+{
+    if (revision_count(to) == COUNT_ON_DEMAND) return now == NULL || !workload_ran_well(state, now);
+    return revision_is_downloaded_ahead(to) && (now == NULL || !now->ran_well);
 }
 
 /* Also adds each spec to the digest, now that all are at hand in packed form. */
@@ -525,12 +539,14 @@ static void add_changes(const struct state *state, struct rollout *draft,
         bool stays = is_stored(state, change);
         change->tries_secrets = change->to != NULL && uses_pending_value(state, change);
         change->repeats_job = change->tries_secrets && change_is_job(change) && planned->restarts;
+        change->was_unproven = is_unproven(state, now, change->to);
         change_derive_steps(state, change, !stays || !plan->has_changes, taken);
         keep_adopted(change);
         keep_recovered(state, change);
         /* A child that starts before a value is committed will need a step. */
         bool may_need_steps = change->tries_secrets && !spec_is_job(change->to->spec);
-        change->unchanged = stays && change->step_count == 0 && !may_need_steps &&
+        bool downloads = change->was_unproven && revision_is_downloaded_ahead(change->to);
+        change->unchanged = stays && change->step_count == 0 && !may_need_steps && !downloads &&
                             !canary_is_open(state, change->name);
         if (change->unchanged) revision_set(&change->from, now->wanted);
     }

@@ -78,6 +78,16 @@ static bool needs_new_key(const struct state *state, const char *name, const GPt
     return has_last_copy(state, letters) && state_removed_key(state, name) == NULL;
 }
 
+/* Whether they all come back to their sender, or are from the recipient itself. */
+static bool has_only_own(const GPtrArray *letters, const char *name)
+{
+    EACH_POINTER (const struct letter, letter, letters)
+        if (letter->message->from != NULL ? strcmp(letter->message->from, name) != 0
+                                          : letter->message->kind != INBOX_KIND(UNDELIVERED))
+            return false;
+    return true;
+}
+
 /* Makes sure that state_change_inbox accepts the name, or returns false with a fault. */
 static bool open_inbox(struct state *state, const char *name, const GPtrArray *letters,
                        struct fault *fault)
@@ -92,8 +102,11 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
     if (!check_channel(service->wanted->spec, service_name, fault) &&
         !has_last_copy(state, letters))
         return false;
+    if (key_name_is_temporary(name) && !has_only_own(letters, name))
+        return key_check_requested(TEMPORARY_KEY, fault);
     if (key_exists(state, name)) return true;
-    if (!needs_new_key(state, name, letters)) return state_no_child(state, name, "", fault);
+    if (key_name_is_temporary(name) || !needs_new_key(state, name, letters))
+        return state_no_child(state, name, "", fault);
     if (!key_check(key_name_key(name), fault)) return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (!key_check_record(state, service, key_name_key(name), fault) ||

@@ -21,9 +21,11 @@
 #include "raft_fsm/child/state_handoff.h"
 #include "raft_fsm/child/surge.h"
 #include "raft_fsm/child/trial_data.h"
+#include "raft_fsm/rollout/release_downloads.h"
 #include "raft_fsm/rollout/rollback.h"
 #include "raft_fsm/rollout/rollout_pacer.h"
 #include "raft_fsm/rollout/suspension.h"
+#include "raft_fsm/rollout/temporary_key.h"
 #include "raft_fsm/rollout/worker_trial.h"
 #include "raft_fsm/rollout/workload_changes.h"
 #include "raft_fsm/store/changes.h"
@@ -84,6 +86,7 @@ void step_skip(struct state *state, struct step *step)
 {
     remove_surge_replica(state, step);
     step_enter(state, step, STEP(SKIPPED));
+    temporary_key_end(state, step);
 }
 
 /* `child` is the child whose output may explain the failure, or NULL. */
@@ -106,7 +109,9 @@ static void step_fail(struct state *state, struct step *step, const struct child
     if (child != NULL ? child_is_unplaced(child) && step->failures == 0
                       : step->state == STEP(WAITING) && head->unplaced != NULL)
         MESSAGE_SET(failing, unplaced, true);
-    if (blames_worker && !failing->unplaced && child->prefetch == NULL) {
+    /* The temporary key has no data that could be to blame. */
+    if (blames_worker && !failing->unplaced && child->prefetch == NULL &&
+        !child_is_temporary_key(child)) {
         worker_step_fail(state, step, failing);
         return;
     }
@@ -132,6 +137,7 @@ static void step_pass(struct state *state, struct step *step)
         step_target(step) != NULL && subject_of(state, step) != NULL;
     remove_surge_replica(state, step);
     step_enter(state, step, STEP(DONE));
+    temporary_key_end(state, step);
 }
 
 /* ------------------------------------------------------------------ evaluating */
@@ -173,6 +179,15 @@ static bool must_complete(const struct change *change)
            (change_follows_order(change) && change->to->rule->n_after > 0);
 }
 
+/* A first release is often somebody's first impression, and breaks no key that works. Unless its
+ * policy asks for more, a readiness check is therefore proof enough. */
+static bool passes_when_ready(const struct step *step, const struct child_record *child)
+{
+    const struct change *change = step->change;
+    return child_is_temporary_key(child) && child->spec->has_readiness && change->from == NULL &&
+           !change->update->has_stable_ms;
+}
+
 static void evaluate_starting(struct state *state, struct step *step,
                               const struct child_record *child)
 {
@@ -184,7 +199,8 @@ static void evaluate_starting(struct state *state, struct step *step,
         step_pass(state, step);
     } else if (child_is_up(child) && !must_complete(step->change)) {
         if (child->assigned->checked_index < child->assigned->check_index) return;
-        bool known_to_work = step->trusted && step->failures == 0;
+        bool known_to_work =
+            (step->trusted || passes_when_ready(step, child)) && step->failures == 0;
         if (known_to_work || step->change->update->stable_ms == 0) step_pass(state, step);
         else step_enter(state, step, STEP(WATCHING));
     }
@@ -488,6 +504,7 @@ static bool has_run_well(const struct state *state, const struct change *change)
     bool returns = rollout_is_rollback(change->rollout), has_run = returns;
     if (change->to == NULL || change->has_no_fallback || (returns && change_is_job(change)))
         return false;
+    if (change_download_has_failed(change)) return false;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
         const struct child_record *child = state_child(state, step->name);
@@ -546,6 +563,7 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
             surge_touch(state, step->name);
         }
         remove_surge_replica(state, step);
+        temporary_key_end(state, step);
         /* The node reports the fetch again, and prefetch_apply_status decides who may stop the
          * child. */
         const struct child_record *child = state_child(state, step->name);
@@ -553,6 +571,7 @@ void rollout_end(struct state *state, struct rollout *rollout, Brood__Rollout__S
             prefetch_retry(state, child);
         if (step->state == STEP(WAITING)) step_set_state(step, STEP(SKIPPED));
     }
+    downloads_end(rollout);
     rollout_enter(state, rollout, end, reason);
     trials_review(state, rollout);
     if (end == ROLLOUT(SUCCEEDED)) worker_steps_clear_failures(state, rollout);
@@ -692,6 +711,10 @@ static void pace(struct state *state, struct rollout *rollout)
     struct pacer_conclusion conclusion = carry_out_plan(state, rollout);
     if (conclusion.outcome == PACER_SUCCEEDED && rollout_add_late_steps(state, rollout))
         conclusion.outcome = PACER_CONTINUES;
+    downloads_hold(rollout, &conclusion);
+    temporary_keys_hold(state, rollout, &conclusion);
+    /* The rollout is advanced again after its last step, and then fails. */
+    if (downloads_have_failed(rollout)) conclusion.outcome = PACER_CONTINUES;
     switch (conclusion.outcome) {
     case PACER_CONTINUES: record_block(state, rollout, &conclusion); break;
     case PACER_NEEDS_PROMOTION:
@@ -711,7 +734,12 @@ static Brood__UpdatePolicy__OnFailure failure_action(const struct rollout *rollo
     Brood__UpdatePolicy__OnFailure action = ON_FAILURE(CONTINUE);
     EACH_CHANGE_WITH_STEP (change, rollout, STEPS_FAILED) {
         if (change->update->on_failure != ON_FAILURE(CONTINUE)) action = change->update->on_failure;
-        if (action == ON_FAILURE(PAUSE)) break;
+        if (action == ON_FAILURE(PAUSE)) return action;
+    }
+    EACH_POINTER (const struct change, change, rollout_canary_changes(rollout)) {
+        if (!change_download_has_failed(change)) continue;
+        if (change->update->on_failure != ON_FAILURE(CONTINUE)) action = change->update->on_failure;
+        if (action == ON_FAILURE(PAUSE)) return action;
     }
     return action;
 }
@@ -778,9 +806,11 @@ void rollout_advance(struct state *state, struct rollout *rollout)
     evaluate_touched(state, rollout);
     bool canary_has_failed = rollout->head->awaits_promotion && counts[STEP(FAILED)] > 0;
     if (rollout->head->state == ROLLOUT(PAUSED) && !canary_has_failed) return;
+    downloads_review(state, rollout);
     bool has_open_steps =
         counts[STEP(WAITING)] + counts[STEP(STARTING)] + counts[STEP(WATCHING)] > 0;
-    if (counts[STEP(FAILED)] > 0) handle_failure(state, rollout, has_open_steps);
+    if (counts[STEP(FAILED)] > 0 || downloads_have_failed(rollout))
+        handle_failure(state, rollout, has_open_steps);
     else pace(state, rollout);
 }
 
@@ -798,6 +828,7 @@ static void stop_overdue_job(struct state *state, const struct step *step)
  * watched is about to make progress, and a wait for sleep has its own deadline. */
 static void miss_deadline(struct state *state, struct rollout *rollout)
 {
+    downloads_miss_deadline(rollout);
     Brood__RolloutStep__State late = STEP(WAITING);
     EACH_IN (const struct step, step, rollout->steps, rollout->step_count)
         if (step->state == STEP(STARTING) || step->state == STEP(WATCHING) ||

@@ -220,6 +220,7 @@ static void derive_wanted(struct derivation *derivation, const char *name,
     const struct step *former = take_former(derivation, name);
     struct step step = {.name = (char *)name};
     if (former != NULL && suits_wanted_child(former, child)) append(derivation, former);
+    else if (key_name_is_temporary(name)) return; /* it belongs to another rollout */
     else if (choose_action(derivation, child, &step)) append_new(derivation, &step, former);
 }
 
@@ -270,10 +271,10 @@ static void derive_canary_state(struct derivation *derivation)
     if (rollout_is_rollback(change->rollout) && derivation->former == NULL &&
         has_sound_worker(derivation->state, change))
         worker_trial_count_pass(change);
-    const struct key_record *key = worker_trial_choose(derivation->state, change);
-    if (key == NULL) return;
-    struct step step = {
-        .name = (char *)key->name, .action = STEP_ACTION(UPDATE), .disrupts = true, .wakes = true};
+    g_autofree char *name = worker_trial_choose(derivation->state, change);
+    if (name == NULL) return;
+    struct step step = {.name = name, .action = STEP_ACTION(UPDATE), .wakes = true};
+    step.disrupts = !key_name_is_temporary(name); /* so new services are tried side by side */
     append_new(derivation, &step, NULL);
 }
 
@@ -300,7 +301,7 @@ static void derive(struct derivation *derivation)
     g_autoptr(GPtrArray) children = workload_children(state, change->name);
     for (guint i = children->len; i-- > 0;) {
         const struct child_record *child = children->pdata[i];
-        if (is_wanted(change, per_node, child)) continue;
+        if (is_wanted(change, per_node, child) || child_is_temporary_key(child)) continue;
         if (is_left_to_release(derivation, child->name))
             derive_wanted(derivation, child->name, child);
         else derive_unwanted(derivation, child);

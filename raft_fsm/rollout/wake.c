@@ -51,6 +51,7 @@ bool key_check_room(const struct state *state, const struct workload *service, c
     if (change != NULL && change->to == NULL)
         return fault_set(fault, FAULT_CONFLICT, "", "the service '%s' is being removed",
                          service->name);
+    if (!key_check_requested(key, fault)) return false;
     if (!check_key(service, key, !key_exists(state, name), fault)) return false;
     if (is_awake(state, name)) return true;
     if (state_child(state, name) != NULL &&

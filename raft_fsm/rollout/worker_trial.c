@@ -8,6 +8,7 @@
 #include "raft_fsm/child/worker_demand.h"
 #include "raft_fsm/child/workers.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/temporary_key.h"
 #include "raft_fsm/rollout/wake.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/keys_internal.h"
@@ -40,7 +41,7 @@ bool worker_step_counts(const struct state *state, const struct step *step)
     if (step->state != STEP(WAITING)) return step->counts;
     const struct child_record *worker = state_child(state, step->name);
     if (!is_awake(worker) || is_stranded(state, worker)) return false;
-    if (step->counts) return true; /* it is being tried again */
+    if (step->counts || child_is_temporary_key(worker)) return true; /* it is being tried again */
     /* A key that first runs during the rollout, or during the one that it rolls back, may be
      * mistyped and about to crash. */
     const struct rollout *rollout = step->change->rollout;
@@ -127,7 +128,7 @@ static bool awaits_proof(const struct change *change)
 {
     if (revision_count(change->to) != COUNT_ON_DEMAND || change->canary_state.has_passed)
         return false;
-    if (change->canary_state.keys_failed > 0) return true;
+    if (change->canary_state.keys_failed > 0 || change->was_unproven) return true;
     return change->from != NULL &&
            (change->tries_secrets || spec_change_disrupts(change->from->spec, change->to->spec));
 }
@@ -157,25 +158,35 @@ static const struct key_record *find_sleeper(const struct state *state, const st
     return NULL;
 }
 
+/* The service does not exist yet while its first release is a draft. */
 static bool may_wake(const struct state *state, const struct change *change)
 {
     const struct workload *service = state_service(state, change->name);
-    return service != NULL && !service->stopped &&
-           change->canary_state.sleepers_tried < SLEEPERS_TRIED_MAX;
+    bool is_stopped = service != NULL
+                          ? service->stopped
+                          : change_initial_state(change, change->name) == INITIALLY(STOPPED);
+    return !is_stopped && change->canary_state.sleepers_tried < SLEEPERS_TRIED_MAX;
 }
 
-const struct key_record *worker_trial_choose(const struct state *state, const struct change *change)
+/* Whether none of the change's steps can show that the target works. */
+static bool needs_another_key(const struct state *state, const struct change *change)
 {
-    if (!awaits_proof(change) || !may_wake(state, change)) return NULL;
+    if (!awaits_proof(change) || !may_wake(state, change)) return false;
     for (size_t i = 0; i < change->step_count; i++) {
         const struct step *step = change_step(change, i);
         if (step->state == STEP(FAILED) || (step->state == STEP(SKIPPED) && !step->excused))
-            return NULL;
+            return false;
         /* After a failure, a sleeper is tried rather than another key that is in use. */
         bool is_spared = step->state == STEP(WAITING) && change->canary_state.keys_failed > 0;
         if (!step->wakes && (is_spared || worker_step_awaits_sleep(state, step))) continue;
-        if (step_is_open(step) && (step->wakes || worker_step_counts(state, step))) return NULL;
+        if (step_is_open(step) && (step->wakes || worker_step_counts(state, step))) return false;
     }
+    return true;
+}
+
+static const struct key_record *choose_sleeper(const struct state *state,
+                                               const struct change *change)
+{
     const struct key_record *key =
         find_sleeper(state, change, walk_last_keys(state, change->name, KEYS_HEALTHY), true);
     if (key != NULL || change->canary_state.keys_failed > 0) return key;
@@ -184,6 +195,17 @@ const struct key_record *worker_trial_choose(const struct state *state, const st
     if (key != NULL || change->step_count > 0 || change->canary_state.sleepers_tried > 0)
         return key;
     return find_sleeper(state, change, walk_sleepers(state, change->name, NULL), false);
+}
+
+char *worker_trial_choose(const struct state *state, const struct change *change)
+{
+    if (!needs_another_key(state, change)) return NULL;
+    const struct key_record *sleeper = choose_sleeper(state, change);
+    if (sleeper != NULL) return g_strdup(sleeper->name);
+    /* A key without data must not outvote the real ones that have failed. */
+    if (change->canary_state.keys_failed > 0 || !rollout_deploys(change->rollout)) return NULL;
+    if (temporary_key_obstacle(state, change) != NULL) return NULL;
+    return key_name(change->name, TEMPORARY_KEY);
 }
 
 /* Whether the process that the step replaces has yet to stop. */
@@ -218,7 +240,9 @@ static bool has_failed(const struct state *state, const struct change *change)
     uint32_t passed = change->canary_state.keys_passed, failed = change->canary_state.keys_failed;
     if (is_outvoted(change)) return true;
     if (failed <= passed || worker_trial_is_in_doubt(change)) return false;
-    if (passed > 0 || worker_trial_choose(state, change) != NULL) return false;
+    if (passed > 0) return false;
+    g_autofree char *next = worker_trial_choose(state, change);
+    if (next != NULL) return false;
     EACH_STEP_OF_CHANGE (step, change, STEPS_WAITING) {
         if (step->wakes ||
             (worker_step_counts(state, step) && !worker_step_awaits_sleep(state, step)))
@@ -254,15 +278,16 @@ bool worker_trial_review(struct state *state, struct change *change)
     if (revision_count(change->to) != COUNT_ON_DEMAND || change->to == NULL) return true;
     bool is_unproven = awaits_proof(change);
     change->canary_state.lacks_proof =
-        is_unproven && service_has_working_key(state, change->name, 0);
+        is_unproven &&
+        (rollout_deploys(change->rollout) || service_has_working_key(state, change->name, 0));
     if (change->unchanged) return true;
     if (has_failed(state, change)) {
         fail_keys(state, change);
         if (change_has_step(change, STEPS_FAILED)) return false;
     }
     if (begin_sleep_waits(state, change)) change->canary_state.uses_sleeper = true;
-    const struct key_record *key = worker_trial_choose(state, change);
-    if (key != NULL) change_amend(state, change);
+    g_autofree char *next = worker_trial_choose(state, change);
+    if (next != NULL) change_amend(state, change);
     if (change_has_step(change, STEPS_WAKING)) change->canary_state.uses_sleeper = true;
     if (is_unproven) return true;
     EACH_STEP_OF_CHANGE (step, change, STEPS_DOUBTFUL)
@@ -317,6 +342,10 @@ bool worker_step_begin(struct state *state, struct step *step)
         step->wakes &= step->counts;
         return true;
     }
+    if (key_name_is_temporary(step->name)) {
+        if (step->wakes && may_wake(state, step->change)) temporary_key_start(state, step);
+        return false;
+    }
     const struct key_record *key = step->wakes ? state_sleeper(state, step->name) : NULL;
     if (key != NULL && may_wake(state, step->change) && can_start(state, step->change, key)) {
         wake_sleeper(state, step);
@@ -367,6 +396,7 @@ void worker_step_excuse(struct state *state, struct step *step)
     step->excused = true;
     if (canary_state->canaries != NULL) g_tree_remove(canary_state->canaries, step->name);
     step_enter(state, step, STEP(SKIPPED));
+    temporary_key_end(state, step);
 }
 
 void worker_step_fail(struct state *state, struct step *step, Brood__FailingChild *failure)

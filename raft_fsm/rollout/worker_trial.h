@@ -3,7 +3,8 @@
  *
  * A step *counts* if its worker served or was healthy when it began. A step that fails is
  * *excused* until too many that count have failed. If no awake worker counts, an additional step
- * *wakes* a sleeper. Changes and steps that are not const come from rollout_edit. */
+ * *wakes* a sleeper, or else the temporary key. Changes and steps that are not const come from
+ * rollout_edit. */
 #ifndef BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H
 #define BROOD_RAFT_FSM_ROLLOUT_WORKER_TRIAL_H
 
@@ -20,9 +21,9 @@ void worker_steps_stop_waiting(struct state *state, const struct rollout *rollou
 /* The rollback has succeeded, so the keys that only the undone release broke count as working. */
 void worker_steps_clear_failures(struct state *state, const struct rollout *rollback);
 
-/* The sleeper for which the change needs a step besides those that it has, or NULL. Borrowed. */
-const struct key_record *worker_trial_choose(const struct state *state,
-                                             const struct change *change);
+/* The name of the sleeper or temporary key for which the change needs a step besides those that it
+ * has, for g_free; or NULL. */
+char *worker_trial_choose(const struct state *state, const struct change *change);
 /* Called before the steps of a rollout are paced. Excuses those that are no longer worth
  * watching, and adds a step if a sleeper has to be tried. Invalidates pointers to the steps.
  * Returns false if it has failed steps instead. */

@@ -27,6 +27,7 @@
     COPY(to, from, was_stopped);                                                                   \
     COPY(to, from, has_no_fallback);                                                               \
     COPY_OPTIONAL(to, from, tries_secrets);                                                        \
+    COPY_OPTIONAL(to, from, was_unproven);                                                         \
     COPY_OPTIONAL(to, from, repeats_job);                                                          \
     COPY_OPTIONAL(to, from, only_secrets)
 
@@ -73,6 +74,7 @@ static void fill_change(Brood__SnapshotRollout__Change *message, const struct ch
     message->to = revision_fill(&revisions[0], change->to, wanted);
     message->from = revision_fill(&revisions[1], change->from, wanted);
     message->initial = change->initial;
+    message->download = change->download;
     message->update = (Brood__UpdatePolicy *)change->update;
     CHANGE_FIELDS(COPY_FIELD, SET_FIELD, message, change);
     fill_canary_state(message, &change->canary_state);
@@ -132,14 +134,17 @@ static bool restore_step(struct change *change, const Brood__SnapshotRollout__St
 static bool restore_change(const struct state *state, struct rollout *rollout,
                            const Brood__SnapshotRollout__Change *message)
 {
-    struct change draft = {
-        .name = message->name, .initial = message->initial, .update = message->update};
+    struct change draft = {.name = message->name,
+                           .initial = message->initial,
+                           .update = message->update,
+                           .download = message->download};
     CHANGE_FIELDS(COPY_FIELD, COPY_FIELD, &draft, message);
     struct change *change = rollout_add_change(rollout, &draft);
     const struct revision *wanted = wanted_in(state->workloads->all, change->name);
     if (!revision_restore(&change->to, message->to, change->name, wanted) ||
         !revision_restore(&change->from, message->from, change->name, wanted))
         return false;
+    if (change->download != NULL && change->to == NULL) return false;
     CANARY_FIELDS(COPY_FIELD, &change->canary_state, message);
     change->canary_state.has_begun = message->begun;
     change->canary_state.has_passed = message->passed;

@@ -35,6 +35,7 @@
     COPY(to, from, outage_ms);                                                                     \
     COPY(to, from, children_index);                                                                \
     COPY(to, from, cluster_index);                                                                 \
+    COPY(to, from, downloads_index);                                                               \
     COPY(to, from, specs_index)
 
 /* struct era and SnapshotEra */

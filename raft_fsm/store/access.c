@@ -84,6 +84,9 @@ bool access_callee(const struct state *state, const struct child_record *caller,
     if (service == NULL && child == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "/to", "%s '%s' not found",
                          is_service ? "service" : "child", name);
+    if (is_service && child_is_temporary_key(caller))
+        return fault_set(fault, FAULT_FORBIDDEN, "/to",
+                         "'%s' only tries a release, so it cannot reach other keys", caller->name);
     const struct spec *callee = service != NULL ? service->wanted->spec : child->spec;
     const char *own = application_name(callee->service ?: name, callee);
     message_autofree Brood__ChildSpec *spec = spec_unpack(caller->spec);

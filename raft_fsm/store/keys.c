@@ -103,6 +103,7 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
     size = saved_files_state_bytes(child->files);
     totals->version_bytes = one_more ? totals->version_bytes + size : totals->version_bytes - size;
     if (!child_is_asleep(child)) {
+        if (child_is_temporary_key(child)) return; /* it counts for no limit */
         totals->awake += step;
         worker_places_count(&table->places, child, one_more);
         keys_index_crowded(state, table);
@@ -234,6 +235,11 @@ void sleepers_unload(struct state *state)
     GTree *asleep = state->keys->asleep;
     while (g_tree_nnodes(asleep) > 0) {
         const struct child_record *worker = g_tree_node_value(g_tree_node_first(asleep));
+        if (child_is_temporary_key(worker)) {
+            g_autofree char *name = g_strdup(worker->name);
+            state_remove_child(state, name);
+            continue;
+        }
         struct key_record *key = key_of_worker(state, worker);
         take_inbox(state, key, worker);
         key_table_put(state_key_table(state, worker->spec->service), key);
@@ -494,8 +500,10 @@ static const char *check_table(const struct state *state, const struct key_table
         if (!worker->is_worker || worker->removing) continue;
         if (key_table_get(table, worker->name) != NULL) return "a key is both awake and asleep";
         if (state_removed_key(state, worker->name) != NULL) return "a removed key is awake";
-        counted.awake += 1;
-        if (worker_holds_place(worker)) holders += 1;
+        if (!child_is_temporary_key(worker)) {
+            counted.awake += 1;
+            holders += worker_holds_place(worker);
+        }
         if (child_awaits_restore(worker) && table->head->restore != NULL)
             restoring += worker->rare->restore->id == table->head->restore->id;
         counted.state_bytes += stored_state_size(worker->stored);
@@ -503,6 +511,7 @@ static const char *check_table(const struct state *state, const struct key_table
     }
     EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
         if (state_removed_key(state, key->name) != NULL) return "a removed key is asleep";
+        if (key_name_is_temporary(key->name)) return "a temporary key is asleep";
         counted.asleep += 1;
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
         counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
@@ -531,6 +540,9 @@ const char *keys_check_invariants(const struct state *state)
         if (child->assigned->stays_awake != worker_is_watched(state, child))
             return "an agent is not told whether a rollout watches a worker";
         if (!child->is_worker || child->removing) continue;
+        if (child_is_temporary_key(child) &&
+            state_step_in(state, LAYER_RELEASE, child->name) == NULL)
+            return "a temporary key has outlived its release";
         const struct key_table *table = state_key_table(state, child->spec->service);
         if (table == NULL || table != table_of_key(state, child->name))
             return "a worker does not belong to an on-demand service";

@@ -155,6 +155,11 @@ struct child_record *child_copy(const struct child_record *child)
     return copy;
 }
 
+bool child_is_temporary_key(const struct child_record *child)
+{
+    return child->is_worker && key_name_is_temporary(child->name);
+}
+
 const char *child_key(const struct child_record *child)
 {
     return child->is_worker ? key_name_key(child->name) : NULL;

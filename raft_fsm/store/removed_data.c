@@ -137,7 +137,7 @@ static void copy_files_of_child(struct key_record *record, const struct child_re
 void removed_data_keep(struct state *state, const struct workload *workload,
                        const struct child_record *child)
 {
-    if (child->removing || child->rare->surge) return;
+    if (child->removing || child->rare->surge || child_is_temporary_key(child)) return;
     if (child->is_worker) {
         sleeper_store(state, child);
         return;

@@ -91,6 +91,7 @@ struct change *rollout_add_change(struct rollout *rollout, const struct change *
     if (change->to != NULL) revision_ref(change->to);
     if (change->from != NULL) revision_ref(change->from);
     if (change->initial != NULL) copy->initial = message_copy(&change->initial->base);
+    if (change->download != NULL) copy->download = message_copy(&change->download->base);
     return copy;
 }
 
@@ -146,6 +147,7 @@ void rollout_unref(struct rollout *rollout)
         revision_unref(change->to);
         revision_unref(change->from);
         message_free(change->initial);
+        message_free(change->download);
     }
     g_free(rollout->changes);
     g_free(rollout->steps);
@@ -353,7 +355,13 @@ static int64_t longest_deadline_ms(const struct rollout *rollout, uint32_t class
 int64_t rollout_deadline_ms(const struct rollout *rollout)
 {
     int64_t begun_ms = longest_deadline_ms(rollout, STEPS_IN_PROGRESS);
-    return begun_ms > 0 ? begun_ms : longest_deadline_ms(rollout, STEPS_WAITING);
+    if (begun_ms > 0) return begun_ms;
+    int64_t longest_ms = longest_deadline_ms(rollout, STEPS_WAITING);
+    if (longest_ms > 0) return longest_ms;
+    /* It may be waiting for downloads, or for a temporary key to stop. */
+    EACH_POINTER (const struct change, change, rollout_canary_changes(rollout))
+        longest_ms = MAX(longest_ms, change->update->deadline_ms);
+    return longest_ms;
 }
 
 bool rollout_concerns(const struct rollout *rollout, const char *application)

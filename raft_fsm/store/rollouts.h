@@ -49,7 +49,7 @@ struct step {
     /* Only for workers: see rollout/worker_trial.h. */
     bool counts : 1;     /* its failure counts against the target */
     bool excused : 1;    /* it was skipped because it says nothing about the target */
-    bool wakes : 1;      /* it tries the target on a sleeper */
+    bool wakes : 1;      /* it tries the target on a sleeper, or on the temporary key */
     bool has_failed : 1; /* it counted, but is excused unless other keys fail too */
 };
 
@@ -63,7 +63,7 @@ struct canary_state {
 
     /* Only for on-demand services. */
     bool uses_sleeper; /* no awake worker was healthy, so the target is tried on a sleeper */
-    bool lacks_proof;  /* some key has worked before, but none has passed with the target */
+    bool lacks_proof;  /* the target should be tried, but no key has passed with it */
     uint32_t sleepers_tried, keys_passed, keys_failed;
 };
 
@@ -78,6 +78,7 @@ struct change {
     const Brood__UpdatePolicy *update;
     size_t first_step, step_count; /* its part of the rollout's steps */
     struct canary_state canary_state;
+    Brood__DownloadProgress *download; /* see rollout/release_downloads.h; or NULL */
     /* The release lists it, but changes none of its children. It has no steps, and does not hold
      * the name: state_change does not find it. */
     bool unchanged;
@@ -86,6 +87,7 @@ struct change {
     bool only_secrets;
     bool tries_secrets;   /* its target uses a new value of the rollout: see secret_store.h */
     bool repeats_job;     /* it is a job that others await, and has to complete with that value */
+    bool was_unproven;    /* a manifest lists it, and it is new or had not run well */
     bool adopts;          /* other children that have its replicas' names become replicas */
     bool was_stopped;     /* so what a rollback creates is stopped too */
     bool has_no_fallback; /* a child has failed with the very spec that this rollback returns to */

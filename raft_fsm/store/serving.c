@@ -92,7 +92,7 @@ static bool is_rolled_out(const struct state *state, const struct workload *work
     return state_service_counts(state, workload).outdated == 0;
 }
 
-/* The first release of an on-demand service has no key on which it could be tried, and workers may
+/* A release of an on-demand service may have had no key on which it could be tried, and workers may
  * never run for long. One working key is therefore enough. */
 static bool can_be_proven_by_a_key(const struct state *state, const struct workload *workload)
 {

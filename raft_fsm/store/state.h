@@ -61,6 +61,7 @@ struct spec {
     bool saved : 1;           /* its files are: see child_files.h */
     bool has_state : 1;       /* it has a state directory that is not shared */
     bool has_shared : 1;      /* it has one that is */
+    bool has_downloads : 1;   /* it has an image or artifacts */
     bool has_readiness : 1;   /* it is not ready as soon as it starts */
     bool has_gateway : 1;     /* it is isolated with `network: outbound` */
     bool key_has_gateway : 1; /* the same for the key of an on-demand service */
@@ -174,6 +175,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(child_scope, child_unref)
 const char *child_workload_name(const struct child_record *child);
 /* The key of a worker, borrowed from the record; NULL for any other child. */
 const char *child_key(const struct child_record *child);
+/* Whether it is the worker of TEMPORARY_KEY: see rollout/temporary_key.h. */
+bool child_is_temporary_key(const struct child_record *child);
 /* Whether it is a worker that has no process, and gets none until it is requested. See keys.h. */
 bool child_is_asleep(const struct child_record *child);
 /* epoch · 65536 + incarnation; 0 before the first start. */

@@ -121,6 +121,7 @@ struct state {
     uint64_t steady_ms; /* see state_steady_ms */
     uint64_t latest_date_ms, latest_steady_ms; /* of the command with the latest date so far */
     uint64_t children_index, cluster_index, specs_index;
+    uint64_t downloads_index;   /* see downloads.h */
     struct name_set *children;  /* a child_map; shared with snapshots */
     GHashTable *names;          /* set of child_slot.name; its iteration order is never used */
     GTree *nodes, *supervisors; /* by name: node_slot, supervisor_slot */

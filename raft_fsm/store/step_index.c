@@ -137,7 +137,7 @@ static bool may_have_canaries(const struct change *change)
 {
     const struct canary_state *canary_state = &change->canary_state;
     if (revision_count(change->to) == COUNT_ON_DEMAND || canary_state->is_limited ||
-        canary_state->uses_sleeper)
+        canary_state->uses_sleeper || change->download != NULL)
         return true;
     if (change->update->canary > 0 && change->to != NULL && change->to->count != COUNT_SINGLE)
         return true;

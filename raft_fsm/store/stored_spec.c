@@ -5,6 +5,7 @@
 #include "lib/model/arena.h"
 #include "lib/model/auth/secrets.h"
 #include "lib/model/limits.h"
+#include "lib/model/spec/artifact.h"
 #include "lib/model/spec/isolation.h"
 #include "lib/model/spec/parameters.h"
 #include "lib/model/spec/spec.h"
@@ -113,6 +114,7 @@ static void spec_copy_facts(struct spec *spec, const Brood__ChildSpec *message)
     spec->level = (uint8_t)spec_level(message);
     const Brood__Ready *ready = message->ready;
     spec->has_readiness = spec_checks_readiness(message) || (ready != NULL && ready->stable_ms > 0);
+    spec->has_downloads = spec_has_downloads(message);
     spec->has_time_limit = message->has_time_limit_ms;
     spec->hands_off = spec_hands_off(message);
     const Brood__Placement *placement = message->placement;

@@ -150,7 +150,8 @@ bool service_has_working_key(const struct state *state, const char *service, uin
         uint32_t worked = worker_is_sound(worker, state_steady_ms(state))
                               ? spec_fingerprint(child_assigned_spec(worker))
                               : worker->rare->worked_spec;
-        if (!worker->removing && matches_spec(worked, spec)) return true;
+        if (!worker->removing && !child_is_temporary_key(worker) && matches_spec(worked, spec))
+            return true;
     }
     return has_working_sleeper(walk_last_keys(state, service, KEYS_HEALTHY), spec) ||
            has_working_sleeper(walk_last_keys(state, service, KEYS_FAILING), spec);

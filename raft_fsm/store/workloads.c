@@ -5,6 +5,7 @@
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/blobs.h"
 #include "raft_fsm/store/data_locations.h"
+#include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys_internal.h"
 #include "raft_fsm/store/replica_counts.h"
@@ -85,6 +86,7 @@ struct workloads *workloads_new(void)
     store->all = name_set_new(ref_record, unref_record);
     store->services = name_set_new(NULL, NULL);
     store->per_node = name_set_new(NULL, NULL);
+    store->downloaded = name_set_new(NULL, NULL);
     store->by_supervisor =
         g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)name_set_free);
     store->retired = g_ptr_array_new_with_free_func((GDestroyNotify)workload_unref);
@@ -99,6 +101,7 @@ void workloads_free(struct workloads *workloads)
     g_tree_unref(workloads->touched_nodes);
     g_ptr_array_unref(workloads->retired);
     g_hash_table_unref(workloads->by_supervisor);
+    name_set_free(workloads->downloaded);
     name_set_free(workloads->per_node);
     name_set_free(workloads->services);
     name_set_free(workloads->all);
@@ -140,6 +143,9 @@ static void replace_record(struct state *state, const struct workload *old, stru
     reindex(store->by_supervisor, from->application, to->application, name);
     blobs_count_spec(state->blobs, to, 1);
     blobs_count_spec(state->blobs, from, -1);
+    name_set_remove(store->downloaded, name);
+    if (next != NULL && revision_is_downloaded_ahead(next->wanted))
+        name_set_put(store->downloaded, name);
     old = unless_single(old);
     const struct workload *service = unless_single(next);
     if (old == NULL && service == NULL) return;
@@ -169,9 +175,20 @@ void state_load_workload(struct state *state, struct workload *workload)
     keys_follow_service(state, workload);
 }
 
+/* Either record may be NULL. */
+static void record_downloads(struct state *state, const struct workload *old,
+                             const struct workload *next)
+{
+    const struct revision *from = old != NULL ? old->wanted : NULL;
+    const struct revision *to = next != NULL ? next->wanted : NULL;
+    if (from != to && (revision_is_downloaded_ahead(from) || revision_is_downloaded_ahead(to)))
+        state->downloads_index = state->index;
+}
+
 void state_store_workload(struct state *state, struct workload *next, const char *type)
 {
     next->modify_index = state->index;
+    record_downloads(state, state_workload(state, next->name), next);
     removed_data_follow(state, state_workload(state, next->name), next);
     const struct workload *old = state_service(state, next->name);
     struct key_table *keys = old != NULL ? state_key_table(state, next->name) : NULL;
@@ -192,6 +209,7 @@ void state_remove_workload(struct state *state, const char *name)
     const struct workload *workload = state_workload(state, name);
     state->specs_index = state->index;
     if (unless_single(workload) != NULL) announce(state, workload, "removed");
+    record_downloads(state, workload, NULL);
     replace_record(state, workload, NULL, (char *)workload->name);
     name_set_remove(state->workloads->all, workload->name);
 }

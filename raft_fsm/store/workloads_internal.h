@@ -9,10 +9,11 @@
 struct workloads {
     struct name_set *all; /* owns them; shared with snapshots */
     struct name_set *services, *per_node;
-    GHashTable *by_supervisor;  /* name → name_set, which is never empty */
-    GPtrArray *retired;         /* those that the current command has replaced */
-    GHashTable *replica_counts; /* see replica_counts.h */
-    GTree *touched_nodes;       /* names of the nodes that per_node_review has to look at */
+    struct name_set *downloaded; /* see revision_is_downloaded_ahead */
+    GHashTable *by_supervisor;   /* name → name_set, which is never empty */
+    GPtrArray *retired;          /* those that the current command has replaced */
+    GHashTable *replica_counts;  /* see replica_counts.h */
+    GTree *touched_nodes;        /* names of the nodes that per_node_review has to look at */
 };
 struct workloads *workloads_new(void);
 void workloads_free(struct workloads *workloads);

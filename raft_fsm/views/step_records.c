@@ -33,7 +33,8 @@ static Brood__RolloutStep *describe_step(const struct state *state, const struct
     MESSAGE_SET(shown, unplaced, child != NULL && child_is_unplaced(child));
     if (step->surge == SURGE_STARTING) shown->surge = g_steal_pointer(&name);
     MESSAGE_SET(shown, canary, canary_includes(step->change, step->name));
-    MESSAGE_SET(shown, action, step->action);
+    bool is_temporary = key_name_is_temporary(step->name);
+    MESSAGE_SET(shown, action, is_temporary ? STEP_ACTION(CREATE) : step->action);
     MESSAGE_SET(shown, state, has_restored_worker(step) ? STEP(DONE) : step->state);
     return shown;
 }

@@ -390,6 +390,14 @@ class Cluster:
 
         return wait_until(f"{count} children run", running, seconds * self.slow, 0.1)
 
+    def wait_tried(self):
+        """Waits until no release is trying its program on a temporary key."""
+        wait_until(
+            "the temporary key is gone",
+            lambda: not any(each["name"].endswith("/brood-trial") for each in self.children()),
+            DEADLINE_S * self.slow,
+        )
+
     def wait_state(self, name, *states, seconds=DEADLINE_S):
         def reached():
             child = self.child(name)

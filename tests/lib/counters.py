@@ -211,7 +211,8 @@ class Counters:
         for line in self._journal.read_text()[self._offset :].split("\n")[:-1]:
             self._offset += len(line) + 1
             self._records.append(Record(*line.split()))
-        return [record for record in self._records if record.event == event]
+        real = (record for record in self._records if record.key != "brood-trial")
+        return [record for record in real if record.event == event]
 
     def running(self):
         """The start records of the live processes."""

@@ -147,10 +147,7 @@ static void check_steps(const struct state *state, const struct change *change,
     if (head->state != ROLLOUT(SUCCEEDED)) return;
     if (account->needs_promotion && !head->promoted)
         world_fail("%s has succeeded without a promotion", head->id);
-    /* Either its outcome is not_tried, or there has never been a key that could evaluate it. */
-    if (revision_count(change->to) == COUNT_ON_DEMAND &&
-        (change->canary_state.lacks_proof || !service_has_working_key(state, change->name, 0)))
-        return;
+    if (change->canary_state.lacks_proof) return; /* its outcome is not_tried */
     if (touched > 0 && !account->has_passed && head->supersedes == NULL)
         world_fail("%s has succeeded, and no replica of %s has passed", head->id, change->name);
 }

@@ -5,6 +5,7 @@
 #include "lib/model/json/json.h"
 #include "raft_fsm/child/trial_data.h"
 #include "raft_fsm/rollout/rollout.h"
+#include "raft_fsm/rollout/temporary_key.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/step_index.h"
@@ -121,6 +122,15 @@ static bool only_lacks_nodes(const struct state *state, const struct rollout *ro
 }
 
 /* For g_free. */
+static char *explain_untried_keys(const struct state *state, const struct change *change)
+{
+    const char *obstacle = temporary_key_obstacle(state, change);
+    return g_strdup_printf("%s was stored, but has not run: none of its keys could be tried%s%s",
+                           change->name, obstacle != NULL ? ", nor a temporary one, because " : "",
+                           obstacle != NULL ? obstacle : "");
+}
+
+/* For g_free. */
 static char *explain(const struct state *state, const struct rollout *rollout,
                      Brood__Verdict__Outcome outcome)
 {
@@ -138,10 +148,7 @@ static char *explain(const struct state *state, const struct rollout *rollout,
                                    name);
         const struct workload *service = state_service(state, name);
         if (service != NULL && service->wanted->count == COUNT_ON_DEMAND && !service->stopped)
-            return g_strdup_printf("%s was updated, but the new release is unverified because its "
-                                   "workers were already failing, or are asleep and have files "
-                                   "that a failed trial could damage",
-                                   name);
+            return explain_untried_keys(state, rollout_find_change(rollout, name));
         return g_strdup_printf("%s was updated, but the new release has not run because it is "
                                "stopped; run 'brood start %s'",
                                name, name);
@@ -163,12 +170,6 @@ static void review_entries(struct evaluation *evaluation, const struct rollout *
         if (change->to == NULL || change->to->spec->scheduled) continue;
         const struct workload *service = state_service(evaluation->state, change->name);
         g_autoptr(GPtrArray) children = workload_children(evaluation->state, change->name);
-        if (revision_count(change->to) == COUNT_ON_DEMAND && service != NULL &&
-            !service->ran_well && !service_has_working_key(evaluation->state, change->name, 0) &&
-            access_service(evaluation->expected->token, BROOD__RULE__RIGHT__READ, service, NULL))
-            evaluation_note(evaluation,
-                            "%s has no working key; the next request tries this release",
-                            change->name);
         for (guint k = 0; k < children->len; k++) {
             const struct child_record *child = children->pdata[k];
             if (!access_child(evaluation->expected->token, BROOD__RULE__RIGHT__READ, child, NULL))
@@ -219,6 +220,19 @@ static bool awaits_sleepers(const struct state *state, const struct rollout *rol
     return false;
 }
 
+static void warn_of_downloads(struct evaluation *evaluation, const struct rollout *rollout)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        const Brood__DownloadProgress *progress = change->download;
+        if (progress == NULL || progress->missed == 0) continue;
+        evaluation_warn(evaluation,
+                        "the files of %s are not installed on %u of %u nodes, where a start has "
+                        "to fetch them first; %s",
+                        change->name, progress->missed, progress->missed + progress->installed,
+                        progress->problem);
+    }
+}
+
 static void warn_of_data(struct evaluation *evaluation, const struct rollout *rollout)
 {
     g_autoptr(GPtrArray) all = rollout_release_data(evaluation->state, rollout, NULL);
@@ -266,6 +280,8 @@ void evaluate_rollout(struct evaluation *evaluation)
     if (outcome != OUTCOME(PENDING)) warn_of_kept_secrets(evaluation, last);
     if (is_visible && outcome != OUTCOME(PENDING) && !is_repeated)
         warn_of_data(evaluation, rollout);
+    if (is_visible && outcome_is_reached(outcome) && !is_repeated)
+        warn_of_downloads(evaluation, rollout);
     if (is_visible && head->killed != NULL && only_warns_of_kill(head) && !is_repeated)
         evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
     if (is_visible && head->stop_failure != NULL && !is_repeated)

@@ -46,6 +46,18 @@ bool key_check(const char *key, struct fault *fault)
     return true;
 }
 
+bool key_check_requested(const char *key, struct fault *fault)
+{
+    if (strcmp(key, TEMPORARY_KEY) != 0) return key_check(key, fault);
+    return fault_set(fault, FAULT_INVALID, "/key",
+                     "the key '" TEMPORARY_KEY "' is reserved for trying releases");
+}
+
+bool key_name_is_temporary(const char *name)
+{
+    return g_strcmp0(key_name_key(name), TEMPORARY_KEY) == 0;
+}
+
 char *key_name(const char *service, const char *key)
 {
     return g_strconcat(service, "/", key, NULL);

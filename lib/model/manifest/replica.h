@@ -25,8 +25,16 @@
 /* In the place of a count: one child, which has the name of its workload. */
 #define COUNT_SINGLE (-3)
 
+/* The key on which a release tries a program if there is no other. It fits a host name, a file name
+ * and the default key_pattern. */
+#define TEMPORARY_KEY "brood-trial"
+
 /* Returns false with a fault unless `key` is valid as a key. */
 bool key_check(const char *key, struct fault *fault);
+/* The same for a key that somebody requests, which must not be TEMPORARY_KEY. */
+bool key_check_requested(const char *key, struct fault *fault);
+/* Whether it is SERVICE/TEMPORARY_KEY. */
+bool key_name_is_temporary(const char *name);
 /* SERVICE/KEY, for g_free. */
 char *key_name(const char *service, const char *key);
 /* The parts of a key's name, or NULL for any other name. The service is for g_free, and the key

@@ -10,7 +10,6 @@ import re
 import typing
 
 from tests.system.pressure.commands import Command
-from tests.system.pressure.operations import Launch
 from tests.system.pressure.properties import Property
 from tests.system.pressure.setting import SITE, Setting
 
@@ -42,15 +41,6 @@ def explanation(violation, setting, step):
         if fits and isinstance(step, type(fault.example[1])) and fault.can_occur(setting, step):
             return name
     return None
-
-
-# ---------------------------------------------------------------- data and releases
-
-
-@known_fault({TRUTH}, "gets 503", Setting(SITE), Launch("crash"))
-def broken_first_release_succeeds(setting, launch):
-    """A service without keys is not tried."""
-    return launch.defect == "crash"
 
 
 # ---------------------------------------------------------------- sleeping keys

@@ -48,6 +48,7 @@ EXAMPLES = {
         Load("visit", "message", clients=12, messages=15, are_asleep=True),
     ),
     "messages_to_a_bad_release": (Setting(ROOM), operations.Release("typo", messages=40)),
+    "broken_first_release": (Setting(SITE), operations.Launch("crash")),
     "site_above_its_disk_limit": (Setting(SITE, disk=4 * MIB), Load("upload")),
     "site_that_fills_the_disk": (Setting(SITE), Load("fill_disk")),
     "greedy_site": (Setting(SITE, memory=64 * MIB, pids=24), Load("allocate"), Load("fork")),

@@ -794,6 +794,16 @@ static void put_to_sleep(char key)
     ck_assert_ptr_nonnull(state_sleeper(state, name));
 }
 
+/* Deploys "web" with these further fields, and waits until its temporary key has gone. */
+static void deploy_keys(const char *fields)
+{
+    must(apply_manifest("{'update':{'stable_ms':0},'children':[{'name':'web','command':['1'],"
+                        "'count':'on_demand'%s}]}",
+                        fields));
+    settle();
+    ck_assert_uint_eq(state_child_count(state), 0);
+}
+
 static Brood__Verdict__Outcome start_outcome(char key, uint64_t later_ms)
 {
     struct fault fault;
@@ -805,7 +815,7 @@ START_TEST(one_batch_of_wake_ups_is_spread_and_a_sleeper_returns_to_its_node)
 {
     boot("n1", 8, "boot");
     boot("n2", 8, "boot");
-    deploy(MANIFEST(ENTRY("web", ",'count':'on_demand'")));
+    deploy_keys("");
     commit(propose_wakes("abcd"));
     ck_assert_uint_eq(state_node_child_count(state, "n1"), 2);
     ck_assert_uint_eq(state_node_child_count(state, "n2"), 2);
@@ -821,7 +831,7 @@ START_TEST(a_wake_up_with_an_outdated_choice_is_placed_like_any_child)
 {
     boot("n1", 8, "boot");
     boot("n2", 8, "boot");
-    deploy(MANIFEST(ENTRY("web", ",'count':'on_demand'")));
+    deploy_keys("");
     GPtrArray *proposed = propose_wakes("a");
     if (_i == 0) must(node_change("n1", NODE(DRAIN)));
     else boot("n1", 8, "another boot");
@@ -836,7 +846,7 @@ START_TEST(a_request_for_a_bound_worker_waits_only_if_its_node_may_be_restarting
 {
     boot("n1", 8, "boot");
     boot("n2", 8, "boot");
-    deploy(MANIFEST(ENTRY("web", ",'count':'on_demand'" BOUND(""))));
+    deploy_keys(BOUND(""));
     commit(propose_wakes("a"));
     settle();
     put_to_sleep('a');

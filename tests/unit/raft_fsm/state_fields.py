@@ -142,6 +142,7 @@ RULES = {
     "workload.name": "VISIT(text, $);",
     "workloads.by_supervisor": HASH_INDEX,
     "workloads.services": "NUMBER(name_set_count($));",
+    "workloads.downloaded": "NUMBER(name_set_count($));",
     "workloads.per_node": "NUMBER(name_set_count($));",
     "worker_places.alarms": TREE_INDEX,
     "worker_places.awaited": TREE_INDEX,

@@ -23,11 +23,11 @@
 #define STATE(name) BROOD__CHILD_STATE__##name
 enum program { GOOD = 2, BAD, EXITS };
 
-static const char *broken; /* each key is one letter */
+static const char *broken; /* each key is one letter; 't' stands for the temporary key */
 
 static const char *name_of(char key)
 {
-    g_autofree char *name = key_name("web", (char[]){key, '\0'});
+    g_autofree char *name = key_name("web", key == 't' ? TEMPORARY_KEY : (char[]){key, '\0'});
     return g_intern_string(name);
 }
 
@@ -153,7 +153,7 @@ static Brood__Rollout__State finish(void)
 {
     for (int round = 0; round < 30 && rollout_state() == ROLLOUT(RUNNING); round++) {
         uint64_t stable_index = state_index(state);
-        for (const char *key = "abcdxy"; *key != '\0'; key++)
+        for (const char *key = "abcdxyt"; *key != '\0'; key++)
             run(*key);
         DO(rollout_timeout(current, stable_index, 0));
     }
@@ -487,16 +487,14 @@ START_TEST(a_key_that_broke_in_its_sleep_does_not_fail_a_good_release)
 }
 END_TEST
 
-START_TEST(a_release_is_unproven_until_one_of_the_failed_keys_works_with_it)
+START_TEST(the_temporary_key_judges_a_release_if_all_keys_were_failing)
 {
     broken = "ab";
     wake('a');
     wake('b');
     retire('b');
     DO(web_with(BAD, ON_DEMAND));
-    FINISH(SUCCEEDED);
-    ck_assert(lacks_proof());
-    broken = "";
+    FINISH(ROLLED_BACK);
     DO(web_with(GOOD, ON_DEMAND));
     FINISH(SUCCEEDED);
     ck_assert(!lacks_proof());
@@ -648,7 +646,92 @@ START_TEST(a_sleeper_is_woken_for_a_trial_only_if_its_files_can_be_restored)
     DO(web_with(GOOD, storage_changes[_i].to));
     ck_assert_int_eq(worker('c') != NULL, storage_changes[_i].is_tried);
     FINISH(SUCCEEDED);
-    ck_assert_int_eq(lacks_proof(), !storage_changes[_i].is_tried);
+    ck_assert(!lacks_proof() && worker('t') == NULL);
+}
+END_TEST
+
+static void begin_temporary_trial(int program, const char *fields)
+{
+    DO(key_request("a", true));
+    DO(key_request("b", true));
+    DO(web_with(program, fields));
+    advance('t');
+    advance('t');
+    ck_assert(child_serves(worker('t')));
+}
+
+START_TEST(the_temporary_key_ends_with_its_release)
+{
+    begin_temporary_trial(GOOD, ON_DEMAND);
+    ck_assert_uint_eq(state_key_totals(state, "web").awake, 0);
+    REFUSED(key_request(TEMPORARY_KEY, false), INVALID);
+    if (_i == 0) DO(rollout_request(current, REQUEST(ABORT)));
+    else if (_i == 1) DO(web_with(EXITS, ON_DEMAND));
+    else DO(rollback_request("web", 0));
+    ck_assert(worker('t')->want_down);
+    finish();
+    advance('t');
+    ck_assert(worker('t') == NULL && state_sleeper(state, name_of('t')) == NULL);
+}
+END_TEST
+
+START_TEST(a_paused_release_tries_the_temporary_key_again_when_it_resumes)
+{
+    broken = "t";
+    begin_temporary_trial(GOOD, ON_DEMAND ",'update':{'on_failure':'pause'}");
+    FINISH(PAUSED);
+    broken = "";
+    DO(rollout_request(current, REQUEST(RESUME)));
+    FINISH(SUCCEEDED);
+    ck_assert(!lacks_proof() && worker('t') == NULL);
+}
+END_TEST
+
+START_TEST(the_loss_of_the_temporary_keys_node_neither_fails_nor_holds_its_release)
+{
+    begin_temporary_trial(GOOD, _i == 0 ? ON_DEMAND : LOCAL);
+    DO(CHANGE_NODE(LOST));
+    DO(register_node("n1", "n1", "another boot"));
+    FINISH(SUCCEEDED);
+    advance('t');
+    ck_assert_ptr_null(worker('t'));
+}
+END_TEST
+
+static void report_download(const char *node, const char *error)
+{
+    Brood__Command *command = message_new(&brood__command__descriptor);
+    command->kind_case = BROOD__COMMAND__KIND_REPORT;
+    command->report = message_new(&brood__report__descriptor);
+    command->report->node = g_strdup(node);
+    command->report->report = message_new(&brood__agent_report__descriptor);
+    MESSAGE_SET(command->report->report, session, state_node(state, node)->session);
+    Brood__DownloadResult *result = message_new(&brood__download_result__descriptor);
+    result->workload = g_strdup("web");
+    MESSAGE_SET(result, index, state_change(state, "web")->download->index);
+    result->error = g_strdup(error);
+    MESSAGE_APPEND(command->report->report, downloads, result);
+    DO(command);
+}
+
+/* The second node fails, is lost, or misses the deadline. */
+START_TEST(downloads_fail_a_release_only_if_no_node_has_succeeded)
+{
+    bool has_succeeded = _i % 2 == 0;
+    DO(register_node("n2", "n2", "boot"));
+    DO(web_with(GOOD, ON_DEMAND ",'artifacts':[{'text':'new','to':'file'}]"));
+    uint64_t release = current;
+    FINISH(RUNNING);
+    report_download("n1", has_succeeded ? NULL : "damaged");
+    ck_assert_int_eq(rollout_state(), ROLLOUT(RUNNING));
+    if (_i / 2 == 0) report_download("n2", "no space");
+    else if (_i / 2 == 1) DO(NODE("n2", LOST));
+    else DO(rollout_timeout(current, 0, state_index(state)));
+    finish();
+    const struct rollout *rollout = state_rollout(state, release);
+    ck_assert_int_eq(rollout->head->state,
+                     has_succeeded ? ROLLOUT(SUCCEEDED) : ROLLOUT(ROLLED_BACK));
+    ck_assert_uint_eq(rollout->changes[0].download->missed, has_succeeded ? 1 : 2);
 }
 END_TEST
 
@@ -969,6 +1052,7 @@ START_TEST(a_key_on_a_lost_node_is_replaced_when_it_returns_even_if_it_lacks_art
     DO(put_blob(OLD_SUM, 0));
     DO(put_blob(NEW_SUM, 0));
     DO(web_with(GOOD, BUILD(OLD_SUM)));
+    report_download("n1", NULL);
     FINISH(SUCCEEDED);
     DO(register_node("n2", "n2", "boot"));
     DO(request('e'));
@@ -977,6 +1061,7 @@ START_TEST(a_key_on_a_lost_node_is_replaced_when_it_returns_even_if_it_lacks_art
     wait_ms(WORKER_SETTLE_MS);
     if (_i == 0) DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
     DO(web_with(GOOD, BUILD(NEW_SUM)));
+    report_download("n1", NULL);
     if (_i == 1) DO(node_change("n2", BROOD__NODE_CHANGE__KIND__LOST));
     FINISH(SUCCEEDED);
     ck_assert(worker('e')->want_down);
@@ -1251,7 +1336,7 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, a_sleeper_is_the_canary_instead_of_a_failing_worker);
     tcase_add_test(tests, neither_resuming_nor_replacing_a_failed_release_excuses_its_worker);
     tcase_add_test(tests, a_key_that_broke_in_its_sleep_does_not_fail_a_good_release);
-    tcase_add_test(tests, a_release_is_unproven_until_one_of_the_failed_keys_works_with_it);
+    tcase_add_test(tests, the_temporary_key_judges_a_release_if_all_keys_were_failing);
     tcase_add_test(tests, a_bad_release_is_rolled_back_although_its_only_key_has_just_crashed);
     tcase_add_test(tests,
                    an_unplaceable_release_is_rolled_back_although_its_only_key_has_just_crashed);
@@ -1266,6 +1351,11 @@ Suite *suite_failing_workers(void)
     tcase_add_test(tests, exiting_at_once_fails_a_release_only_if_workers_did_not_do_so_before);
     tcase_add_loop_test(tests, a_sleeper_is_woken_for_a_trial_only_if_its_files_can_be_restored, 0,
                         G_N_ELEMENTS(storage_changes));
+    tcase_add_loop_test(tests, the_temporary_key_ends_with_its_release, 0, 3);
+    tcase_add_test(tests, a_paused_release_tries_the_temporary_key_again_when_it_resumes);
+    tcase_add_loop_test(
+        tests, the_loss_of_the_temporary_keys_node_neither_fails_nor_holds_its_release, 0, 2);
+    tcase_add_loop_test(tests, downloads_fail_a_release_only_if_no_node_has_succeeded, 0, 6);
     tcase_add_test(tests, a_key_whose_node_is_lost_during_its_trial_is_passed_over);
     tcase_add_loop_test(tests,
                         whatever_other_keys_do_a_release_is_rolled_back_if_and_only_if_it_is_bad, 0,

@@ -59,7 +59,7 @@ def deploy(cluster, service="room", own="${BROOD_NAME}", **on_demand):
         "channel": True,
         "shutdown_ms": 60000,
         "env": {"HOLD": f"{cluster.directory}/hold"},
-        "on_demand": on_demand,
+        "on_demand": {"key_pattern": "[^b].*"} | on_demand,  # no temporary key adds files
         "directories": [
             {"type": "state", "path": f"{top()}/{own}"},
             {"type": "cache", "path": top() + "/of-${BROOD_REPLICA}/pages"},

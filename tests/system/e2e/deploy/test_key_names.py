@@ -93,7 +93,8 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster, mode):
         wait_until("the copies are erased", lambda: not any(home.exists() for home in homes))
         return
     files = cluster.api("GET", "/v1/nodes/n1/data")["items"]
-    assert {each["name"] for each in files if not each["in_use"]} == set(names.values())
+    unused = {each["name"] for each in files if not each["in_use"]}
+    assert unused - {f"{SERVICE}/brood-trial"} == set(names.values())
     brood(cluster, "node", "data", "rm", "n1", names["a@7"])
     assert sum(home.exists() for home in homes) == len(KEYS) - 1
 

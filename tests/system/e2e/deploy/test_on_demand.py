@@ -36,7 +36,10 @@ def deploy(cluster, version="1", status=200, **fields):
         "env": {"V": version},
         "handoff_timeout_ms": 30000,
     }
-    return cluster.api("PUT", "/v1/services/room", entry | fields, status)
+    response = cluster.api("PUT", "/v1/services/room", entry | fields, status)
+    if not fields.keys() & {"command", "ready"}:  # with those, it may never become ready
+        cluster.wait_tried()
+    return response
 
 
 def path(key):

@@ -38,6 +38,7 @@ def deploy_workers(cluster, **fields):
     release.parent.chmod(0o777)
     command = ["/usr/bin/python3", "-Sc", WORKER]
     deploy(cluster, str(release), command=command, handoff_timeout_ms=0, **fields)
+    cluster.wait_tried()
     return release
 
 

@@ -38,14 +38,14 @@ def first_release(model):
 
 
 def outcomes_of(name):
-    """A release does not wake keys that have local files, so it may find none to try."""
+    """A rollback does not wake keys that have local files, so it may find none to try."""
     return ("succeeded", "not_tried") if name == NOTES else "succeeded"
 
 
 def deploy_service(model, name, **fields):
     fields.setdefault("has_source", False)
     model.services[name] = model.services[name]._replace(version=model.unique("v"), **fields)
-    return repeatable(call("apply_service", name, model.services[name]), outcomes_of(name))
+    return repeatable(call("apply_service", name, model.services[name]))
 
 
 @operation(Kind.KEYS)
@@ -85,9 +85,8 @@ def with_light_sleep(model, dice):
 
 @operation(Kind.KEYS)
 def broken_release_of_a_service(model, dice):
+    """If all keys with local files are asleep, the temporary key finds the fault."""
     name = dice.choice(SERVICES)
-    if name == NOTES:  # see outcomes_of
-        name = DRAFTS
     version = "crashes-at-start" if name == COUNTER else model.unique("crash")
     broken = model.services[name]._replace(version=version, is_hurried=False)
     yield Step(call("apply_service", name, broken), "rolled_back", may_fail=[name])
@@ -164,7 +163,7 @@ def remove_and_restore(model, dice, name):
     if dice.random() < 0.5:
         yield resumable(call("rollback", name), outcomes_of(name))
     else:
-        yield repeatable(call("apply_service", name, service), outcomes_of(name))
+        yield repeatable(call("apply_service", name, service))
 
 
 @operation(Kind.KEYS)

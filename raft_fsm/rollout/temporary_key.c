@@ -1,0 +1,80 @@
+#include "raft_fsm/rollout/temporary_key.h"
+#include "lib/base/hash.h"
+#include "lib/base/message.h"
+#include "lib/model/manifest/key_rules.h"
+#include "lib/model/spec/parameters.h"
+#include "raft_fsm/child/child_admission.h"
+#include "raft_fsm/child/child_specs.h"
+#include "raft_fsm/child/lifecycle.h"
+#include "raft_fsm/store/downloads.h"
+#include "raft_fsm/store/records.h"
+#include "raft_fsm/store/step_index.h"
+
+/* It has nothing to save, and the release waits for its end. */
+#define STOP_WITHIN_MS 1000
+
+static bool names_key(const char *path)
+{
+    return path != NULL && strstr(path, "${BROOD_KEY}") != NULL;
+}
+
+static bool has_node(const struct state *state, const Brood__ChildSpec *spec)
+{
+    EACH_NODE (node, state, NULL)
+        if (!node_is_gone(node) && node_downloads_ahead(node, spec)) return true;
+    return false;
+}
+
+const char *temporary_key_obstacle(const struct state *state, const struct change *change)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(change->to->spec);
+    if (parameters_find_missing(spec, PARAMETERS_NONE) != NULL) return "a parameter has no default";
+    if (!key_check_new(spec, TEMPORARY_KEY, &(struct fault){0}))
+        return "its key_pattern or host name does not allow '" TEMPORARY_KEY "'";
+    if (change->to->spec->has_shared) return "its keys write to a shared directory";
+    if (names_key(spec->cwd) || (spec->n_command > 0 && names_key(spec->command[0])))
+        return "each key needs a program or directory of its own";
+    return has_node(state, spec) ? NULL : "no node matches it";
+}
+
+void temporary_key_start(struct state *state, struct step *step)
+{
+    struct change *change = step->change;
+    change->canary_state.sleepers_tried += 1;
+    struct capacity_request room = {change->to->spec->application, .joining = 1, .field = ""};
+    struct fault fault;
+    if (!check_supervisor_capacity(state, &room, &fault)) return;
+    if (!check_cluster_capacity(state, 1, "", &fault)) return;
+    child_create(state, step->name, change->to, &(struct child_origin){0});
+    step->counts = true;
+}
+
+void temporary_key_end(struct state *state, const struct step *step)
+{
+    const struct child_record *worker =
+        key_name_is_temporary(step->name) ? state_child(state, step->name) : NULL;
+    if (worker == NULL || worker->removing) return;
+    child_erase(state, worker);
+    worker = state_child(state, step->name);
+    if (worker == NULL) return;
+    struct child_record *next = child_copy(worker);
+    child_want_down(state, next, STOP_WITHIN_MS);
+    child_store(state, next, NULL);
+}
+
+void temporary_keys_hold(const struct state *state, const struct rollout *rollout,
+                         struct pacer_conclusion *conclusion)
+{
+    if (conclusion->outcome != PACER_SUCCEEDED || !rollout_deploys(rollout)) return;
+    EACH_POINTER (const struct change, change, rollout_canary_changes(rollout)) {
+        g_autofree char *name = key_name(change->name, TEMPORARY_KEY);
+        const struct child_record *worker = state_child(state, name);
+        if (worker == NULL || worker->state != BROOD__CHILD_STATE__STOPPING || worker->unkillable)
+            continue;
+        conclusion->outcome = PACER_CONTINUES;
+        g_free(conclusion->reason);
+        conclusion->reason = g_strdup_printf("waiting for '%s' to stop", name);
+        conclusion->blocked_by = hash_string(HASH_INIT, name) | 1;
+        return;
+    }
+}
