@@ -6,7 +6,7 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/size_text.h"
-#include "lib/model/spec/unpack_rules.h"
+#include "lib/pack/unpack_rules.h"
 #include <stdio.h>
 #include <unistd.h>
 

@@ -4,8 +4,8 @@
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/new_file.h"
 #include "lib/base/size_text.h"
-#include "lib/model/spec/unpack_rules.h"
 #include "lib/pack/entry_stream.h"
+#include "lib/pack/unpack_rules.h"
 #include <archive_entry.h>
 #include <errno.h>
 #include <fcntl.h>

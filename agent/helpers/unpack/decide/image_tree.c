@@ -1,7 +1,7 @@
 #include "agent/helpers/unpack/decide/image_tree.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
-#include "lib/model/spec/unpack_rules.h"
+#include "lib/pack/unpack_rules.h"
 #include <limits.h>
 #include <string.h>
 
