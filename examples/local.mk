@@ -15,6 +15,7 @@ dist_recipes_DATA = examples/daemons/gunicorn.yaml examples/daemons/haproxy.yaml
 stacksdir = $(examplesdir)/recipes
 dist_stacks_DATA = examples/recipes/database.yaml examples/recipes/dns.yaml examples/recipes/etcd.yaml \
 	examples/recipes/front.yaml examples/recipes/proxy.Caddyfile examples/recipes/proxy-login.cfg \
+	examples/recipes/code-server.yaml examples/recipes/gitea.yaml examples/recipes/jupyterlab.yaml \
 	examples/recipes/puma.yaml examples/recipes/sidekiq.yaml examples/recipes/uvicorn.yaml \
 	examples/recipes/guestbook.py examples/recipes/web-stack.yaml
 nodist_examples_DATA = examples/installed/hello.json examples/installed/hello-node.json
