@@ -154,7 +154,7 @@ def project(request, directory):
     place = pathlib.Path(directory, "project")
     place.mkdir()
     write_project(place)
-    (place / "app.yaml").write_text(manifest)
+    (place / "brood.yaml").write_text(manifest)
     call("sh", "-ec", commands, cwd=place)
     return place
 
@@ -191,9 +191,9 @@ def is_served(proxy, label):
 def test_the_environment_works_as_a_service_and_for_each_key(project, cluster):
     """On a secured cluster, the keys are isolated, and the service is not."""
     proxy = proxy_of(cluster)
-    manifest = (project / "app.yaml").read_text().replace("name: web", "name: each")
+    manifest = (project / "brood.yaml").read_text().replace("name: web", "name: each")
     (project / "each.yaml").write_text(manifest + "count: on_demand\n")
-    for name in ("app.yaml", "each.yaml"):
+    for name in ("brood.yaml", "each.yaml"):
         brood(cluster, "apply", "-f", project / name)
     shutil.rmtree(project)
     brood(cluster, "restart", "web")

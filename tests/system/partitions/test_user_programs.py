@@ -16,8 +16,8 @@ import pytest
 import websocket
 import yaml
 
-from tests.lib import distribution
 from tests.lib.harness import call, table, wait_until
+from tests.lib.images import debian_layer
 from tests.lib.programs import connect, send_request
 from tests.system.partitions.joined import JoinedMachines
 from tests.system.partitions.recipes import RECIPES, brood
@@ -99,7 +99,7 @@ class LabUser(Visitor):
     def open(self):
         page = self.ask("GET", "/lab")
         assert "<title>JupyterLab</title>" in page.text
-        token = re.search("_xsrf=([^;]*)", page.headers["Set-Cookie"])[1]
+        token = re.search("_xsrf=([^;]*)", ";".join(page.headers.get_all("Set-Cookie")))[1]
         self.headers |= {"Cookie": f"_xsrf={token}", "X-XSRFToken": token}
         self.ask("GET", re.search(r'src="(/static/lab/main[^"]*)', page.text)[1])
 
@@ -250,8 +250,8 @@ def images(directory):
     `cluster`."""
     place = pathlib.Path(directory, "images")
     place.mkdir()
-    script = f"""
-        mmdebstrap --variant=essential stable debian.tar {distribution.mirror()}
+    (place / "debian.tar").write_bytes(debian_layer())
+    script = """
         micromamba create -y -p "$PWD/conda" --relocate-prefix /opt/conda -c conda-forge jupyterlab
         umoci init --layout lab
         umoci new --image lab:base
