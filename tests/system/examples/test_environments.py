@@ -42,13 +42,16 @@ PYPROJECT = """
 [project]
 name = "web"
 version = "1"
-dependencies = ["flask", "gunicorn"]
+dependencies = ["gunicorn"]
+[tool.uv]
+no-index = true
+find-links = ["."]
 """
 EXPRESS = """
 require("express")().get("/", (_, response) => response.send("hello"))
   .listen(process.env.PORT, "127.0.0.1");
 """
-# The gate has no registry, so these stand in for gunicorn and express.
+# These stand in for gunicorn and express, so that pip, uv and the gate's npm need no registry.
 WSGI = """
 def app(_, start_response):
     start_response("200 OK", [])
@@ -67,12 +70,7 @@ module.exports = () => ({get: (_, handler) => require("http").createServer(
 """
 
 
-def pip_project(place):
-    (place / "app.py").write_text(FLASK)
-    (place / "requirements.txt").write_text("flask\ngunicorn\n")
-
-
-def offline_pip_project(place):
+def write_wheel(place):
     information = {
         "METADATA": "Metadata-Version: 2.1\nName: gunicorn\nVersion: 1\n",
         "WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n",
@@ -83,6 +81,10 @@ def offline_pip_project(place):
         wheel.writestr("gunicorn.py", SMALL_GUNICORN)
         for name, text in information.items():
             wheel.writestr(f"gunicorn-1.dist-info/{name}", text)
+
+
+def pip_project(place):
+    write_wheel(place)
     (place / "app.py").write_text(WSGI)
     (place / "requirements.txt").write_text("--no-index\n--find-links .\ngunicorn\n")
 
@@ -91,7 +93,8 @@ def uv_project(place):
     tools = place.parent / "tools"
     call("micromamba", "create", "-y", "-p", tools, "-c", "conda-forge", "uv")
     os.environ["PATH"] += f":{tools}/bin"
-    (place / "app.py").write_text(FLASK)
+    write_wheel(place)
+    (place / "app.py").write_text(WSGI)
     (place / "pyproject.toml").write_text(PYPROJECT)
     call("uv", "lock", "--python", "/usr/bin/python3", cwd=place)
 
@@ -132,8 +135,8 @@ CLUSTERS = {
 }
 # The heading, the function that writes the user's project, the clusters, and further marks.
 CASES = [
-    ("venv and pip", offline_pip_project, ["secured"], []),
-    ("venv and pip", pip_project, CLUSTERS, [RELEASE]),
+    ("venv and pip", pip_project, ["secured"], []),
+    ("venv and pip", pip_project, ["trial"], [RELEASE]),
     ("uv", uv_project, CLUSTERS, [RELEASE, CONDA]),
     ("conda", conda_project, CLUSTERS, [RELEASE, CONDA]),
     ("npm", offline_npm_project, ["trial"], [NPM]),
@@ -193,8 +196,7 @@ def test_the_environment_works_as_a_service_and_for_each_key(project, cluster):
     proxy = proxy_of(cluster)
     manifest = (project / "brood.yaml").read_text().replace("name: web", "name: each")
     (project / "each.yaml").write_text(manifest + "count: on_demand\n")
-    for name in ("brood.yaml", "each.yaml"):
-        brood(cluster, "apply", "-f", project / name)
+    brood(cluster, "apply", "-f", project / "brood.yaml", "-f", project / "each.yaml")
     shutil.rmtree(project)
     brood(cluster, "restart", "web")
     for label in ("web", "alice--each"):
