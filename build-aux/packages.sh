@@ -14,7 +14,7 @@ packages_format="clang-format-19"
 packages_format_python="black"
 packages_web="chromium chromium-driver"
 # For the tests of examples/recipes and of the tutorials.
-packages_recipes="flit mypy python3-pip busybox-static caddy podman procps runc etcd-server fossil gunicorn haproxy postgresql python3-psycopg2 puma redis-server ruby-sidekiq uvicorn"
+packages_recipes="flit mypy python3-pip python3-venv busybox-static caddy podman procps runc etcd-server fossil gunicorn haproxy postgresql python3-psycopg2 puma redis-server ruby-sidekiq uvicorn"
 # For `make analyze`, and for tests/coverage.
 packages_analysis="clang-tidy-19"
 packages_coverage="gcovr"
