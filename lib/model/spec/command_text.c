@@ -5,6 +5,8 @@
 
 #define BLANKS " \t\n"
 #define NAME_LETTERS G_CSET_a_2_z G_CSET_A_2_Z G_CSET_DIGITS "_"
+/* A reference to a value that a visitor chooses. */
+#define CHOSEN_VALUE "\\$\\{(BROOD_KEY|BROOD_PARAM_\\w+)\\}"
 
 /* What only a shell understands at the start of a command, so that `exec` cannot precede it. */
 static const char *const shell_words[] = {
@@ -13,10 +15,16 @@ static const char *const shell_words[] = {
     "if",    "read",  "set",  "source", "trap",  "type",   "ulimit", "umask",
     "unset", "until", "wait", "while",  "{",     "}",      NULL};
 
-static bool begins_with_shell_word(const char *command)
+/* A shell has these built in. A program of the same name may be missing, or behave differently. */
+static const char *const builtins[] = {
+    "[",     "bg",   "break", "continue", "echo",    "false", "fg",       "getopts",
+    "hash",  "jobs", "kill",  "local",    "printf",  "pwd",   "readonly", "return",
+    "shift", "test", "times", "true",     "unalias", NULL};
+
+static bool begins_with(const char *command, const char *const *words)
 {
     g_autofree char *word = g_strndup(command, strcspn(command, BLANKS "<>"));
-    return g_strv_contains(shell_words, word);
+    return g_strv_contains(words, word);
 }
 
 static bool begins_with_assignment(const char *command)
@@ -36,9 +44,34 @@ static const char *skip_unit(const char *at)
     return *at == '\0' ? at : at + 1;
 }
 
+/* Also skips a backslash that continues the line. */
+static const char *skip_blanks(const char *at)
+{
+    while (g_str_has_prefix(at += strspn(at, BLANKS), "\\\n"))
+        at += 2;
+    return at;
+}
+
+/* Whether the unit at `at` ends within a substitution, as the first one of "$(a "b")" does. */
+static bool has_inner_quotes(const char *at)
+{
+    if (*at != '"') return false;
+    unsigned depth = 0;
+    bool is_in_backquotes = false;
+    for (const char *end = skip_unit(at); at < end; at++)
+        if ((*at == '(' || *at == '{') && (depth > 0 || at[-1] == '$')) depth++;
+        else if (*at == ')' || *at == '}') depth -= depth > 0;
+        else if (*at == '`') is_in_backquotes = !is_in_backquotes;
+    return depth > 0 || is_in_backquotes;
+}
+
 static bool needs_shell(const char *text)
 {
-    if (begins_with_shell_word(text) || begins_with_assignment(text)) return true;
+    if (begins_with(text, shell_words) || begins_with_assignment(text)) return true;
+    /* In sh -c 'a ${BROOD_KEY}', the quotes mean that the value must not become part of a script.
+     */
+    if (strpbrk(text, "'\\") != NULL && g_regex_match_simple(CHOSEN_VALUE, text, G_REGEX_RAW, 0))
+        return true;
     /* brood would also replace a variable that is quoted or escaped for the shell. */
     bool has_quotes = strpbrk(text, "'\"\\") != NULL;
     for (const char *at = text; (at = strpbrk(at, "$`")) != NULL; at++) {
@@ -52,15 +85,18 @@ static bool needs_shell(const char *text)
     return false;
 }
 
-/* The start of the script's last command, or NULL if that is a part of something larger. */
+/* The start of the script's last command, or NULL if that is a part of something larger, or if
+ * it takes a shell's parser to find it. */
 static const char *find_last_command(const char *script)
 {
     const char *last = script;
     unsigned depth = 0;
     for (const char *at = script; *at != '\0'; at = skip_unit(at)) {
         const char before = at > script ? at[-1] : ' ';
+        const bool closes = *at == ')' || *at == '}';
+        if (has_inner_quotes(at) || (closes && depth == 0)) return NULL;
         if (*at == '(' || *at == '{') depth++;
-        else if (*at == ')' || *at == '}') depth -= depth > 0;
+        else if (closes) depth--;
         else if (*at == '<' && before == '<') return NULL; /* a here-document is not commands */
         else if (*at == '#' && strchr(BLANKS ";", before) != NULL) {
             at = strchrnul(at, '\n') - 1;
@@ -70,7 +106,7 @@ static const char *find_last_command(const char *script)
         else if (*at == ';' || *at == '\n') last = at + 1;
         else if (*at == '&' && strchr("<>", before) == NULL) last = at + 1;
     }
-    return last;
+    return depth == 0 ? last : NULL;
 }
 
 /* Where `exec` belongs, or NULL. */
@@ -78,14 +114,17 @@ static const char *find_last_program(const char *script)
 {
     const char *at = find_last_command(script);
     if (at == NULL) return NULL;
-    at += strspn(at, BLANKS);
+    at = skip_blanks(at);
     while (begins_with_assignment(at)) {
         for (; *at != '\0' && strchr(BLANKS, *at) == NULL; at = skip_unit(at))
             if (*at == '(' || (*at == '{' && expansion_reference_size(at - 1) == 0)) return NULL;
-        at += strspn(at, BLANKS);
+        at = skip_blanks(at);
     }
-    if (*at == '\0' || strchr("(#", *at) != NULL || begins_with_shell_word(at)) return NULL;
-    return at;
+    if (*at == '\0' || strchr("(#", *at) != NULL) return NULL;
+    const char after_digits = at[strspn(at, G_CSET_DIGITS)];
+    if (after_digits == '<' || after_digits == '>')
+        return NULL; /* the command's name comes later */
+    return begins_with(at, shell_words) || begins_with(at, builtins) ? NULL : at;
 }
 
 /* A trap needs the shell to stay, and `exec` cannot call a function. */
@@ -94,12 +133,11 @@ static bool must_keep_shell(const char *script)
     return g_regex_match_simple("\\btrap\\s|\\(\\s*\\)", script, G_REGEX_RAW, 0);
 }
 
-/* A visitor chooses these values, so brood must not paste them into a script. It does not recognize
+/* brood must not paste a visitor's values into a script. It does not recognize
  * ${NAME-}, which the shell replaces without interpreting the value. */
 static char *leave_values_to_shell(const char *script)
 {
-    g_autoptr(GRegex) chosen =
-        g_regex_new("\\$\\{(BROOD_KEY|BROOD_PARAM_\\w+)\\}", G_REGEX_RAW, 0, NULL);
+    g_autoptr(GRegex) chosen = g_regex_new(CHOSEN_VALUE, G_REGEX_RAW, 0, NULL);
     return g_regex_replace(chosen, script, -1, 0, "${\\1-}", 0, NULL);
 }
 
