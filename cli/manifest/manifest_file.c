@@ -94,6 +94,14 @@ char *manifest_file_resolve(const char *file, const char *path)
     return g_build_filename(directory, path, NULL);
 }
 
+char *manifest_file_source(const char *file, const cJSON *child)
+{
+    const char *written = json_string_or_empty(child, "source");
+    if (json_member(child, "name") == NULL || *written == '\0') return NULL;
+    g_autofree char *path = manifest_file_resolve(file, written);
+    return g_file_test(path, G_FILE_TEST_IS_DIR) ? g_canonicalize_filename(path, NULL) : NULL;
+}
+
 const char *manifest_file_at(const GPtrArray *files, int *line)
 {
     for (guint i = 0; *line > 0 && i < files->len; i++) {

@@ -22,6 +22,10 @@ bool manifest_file_has_extension(const char *path);
  * g_free. */
 char *manifest_file_resolve(const char *file, const char *path);
 
+/* The directory that `child`, a spec in `file`, names as its `source`, as an absolute path for
+ * g_free. NULL unless the spec has a name, and the directory exists. */
+char *manifest_file_source(const char *file, const cJSON *child);
+
 /* Returns the borrowed name of the file that has `*line`, a result of json_line, and makes the line
  * relative to that file. Returns NULL for line 0. */
 const char *manifest_file_at(const GPtrArray *files, int *line);

@@ -5,6 +5,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/model/manifest/manifest_vars.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include <errno.h>
 #include <fnmatch.h>
 #include <stdlib.h>
@@ -13,6 +14,7 @@
 struct candidate {
     char *path;
     bool is_argument;
+    int cause;        /* the errno with which it could not be examined, or 0 */
     cJSON *manifests; /* NULL if the file was not read, or cannot be parsed */
 };
 
@@ -20,6 +22,7 @@ struct search {
     GPtrArray *candidates, *ignored;
     GHashTable *visited, *included; /* sets of real paths; --var-file counts as included */
     GPtrArray *patterns; /* the absolute paths of "from_file", with * for each variable */
+    GPtrArray *programs; /* the absolute paths of "source" */
     cJSON *vars;
     unsigned sightings; /* of files that may be manifests, and of entries visited before */
 };
@@ -34,19 +37,31 @@ static void candidate_free(void *data)
 
 /* ---------------------------------------------------------------- listing */
 
-static void add_candidate(struct search *search, const char *path, bool is_argument)
+static struct candidate *add_candidate(struct search *search, const char *path, bool is_argument)
 {
     struct candidate *candidate = g_new0(struct candidate, 1);
     candidate->path = g_strdup(path);
     candidate->is_argument = is_argument;
     g_ptr_array_add(search->candidates, candidate);
+    return candidate;
+}
+
+/* Whether a package manager has filled the directory. */
+static bool has_packages(const char *name)
+{
+    return g_strv_contains((const char *[]){"node_modules", "site-packages", "conda-meta", NULL},
+                           name);
 }
 
 static bool add_entry(struct search *search, const char *path, GError **error)
 {
     g_autofree char *real = realpath(path, NULL);
-    if (real == NULL)
-        return error_set(error, ERROR_INVALID, "cannot read %s: %s", path, g_strerror(errno));
+    if (real == NULL) {
+        int cause = errno;
+        add_candidate(search, path, false)->cause = cause;
+        search->sightings++;
+        return true;
+    }
     bool is_directory = g_file_test(path, G_FILE_TEST_IS_DIR);
     if (is_directory && image_source_is_layout(path)) return true;
     if (!is_directory && !manifest_file_has_extension(path)) {
@@ -65,7 +80,7 @@ static bool add_entry(struct search *search, const char *path, GError **error)
     g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func(g_free);
     for (const char *name = g_dir_read_name(directory); name != NULL;
          name = g_dir_read_name(directory))
-        g_ptr_array_add(name[0] == '.' ? search->ignored : entries,
+        g_ptr_array_add(name[0] == '.' || has_packages(name) ? search->ignored : entries,
                         g_build_filename(path, name, NULL));
     g_ptr_array_sort(entries, compare_strings);
     EACH_POINTER (const char, entry, entries)
@@ -143,6 +158,16 @@ static void record_sources(struct search *search, const cJSON *sources, const ch
     }
 }
 
+static void record_program(struct search *search, const cJSON *child, const char *file)
+{
+    if (json_member(child, "source") == NULL) return;
+    g_autoptr(cJSON) copy = cJSON_Duplicate(child, true);
+    g_autoptr(GArray) diagnostics = diagnostics_new();
+    manifest_vars_fill(search->vars, copy, diagnostics);
+    char *directory = manifest_file_source(file, copy);
+    if (directory != NULL) g_ptr_array_add(search->programs, directory);
+}
+
 /* Errors are ignored here, because they are reported when the selected files are read. */
 static void find_included(struct search *search, const struct manifest_sources *sources)
 {
@@ -163,6 +188,7 @@ static void find_included(struct search *search, const struct manifest_sources *
             JSON_EACH (child, json_member(manifest, "children")) {
                 record_sources(search, json_member(child, "artifacts"), candidate->path);
                 record_sources(search, json_member(child, "secrets"), candidate->path);
+                record_program(search, child, candidate->path);
             }
         }
     }
@@ -215,6 +241,45 @@ static bool is_included_by_another_stage(const struct search *search,
     return false;
 }
 
+/* A manifest with a mistake in its syntax must not be skipped. */
+static bool has_line_of_spec(const char *path)
+{
+    g_autofree char *text = NULL;
+    if (!manifest_file_has_extension(path) || !g_file_test(path, G_FILE_TEST_IS_REGULAR))
+        return false;
+    if (!g_file_get_contents(path, &text, NULL, NULL)) return true;
+    return g_regex_match_simple("^(- |  )?\"?(command|source|image|children)\"?:", text,
+                                G_REGEX_MULTILINE | G_REGEX_RAW, 0);
+}
+
+/* Unlike resembles_manifest, this is false for package.json, or a list of names and pictures. */
+static bool names_workload(const struct candidate *candidate)
+{
+    if (candidate->manifests == NULL) return has_line_of_spec(candidate->path);
+    bool is_json = g_str_has_suffix(candidate->path, ".json");
+    JSON_EACH (manifest, candidate->manifests) {
+        if (json_member(manifest, "application") != NULL || json_member(manifest, "vars") != NULL)
+            return true;
+        JSON_EACH (child, json_member(manifest, "children")) {
+            if (json_member(child, "name") == NULL) continue;
+            if (json_member(child, "command") != NULL) return true;
+            g_autofree char *source = manifest_file_source(candidate->path, child);
+            if (is_json && source == NULL) continue;
+            if (json_member(child, "image") != NULL || json_member(child, "source") != NULL)
+                return true;
+        }
+    }
+    return false;
+}
+
+static bool is_of_program(const struct search *search, const struct candidate *candidate)
+{
+    g_autofree char *path = g_canonicalize_filename(candidate->path, NULL);
+    EACH_POINTER (const char, directory, search->programs)
+        if (sandbox_path_is_within(path, directory)) return !names_workload(candidate);
+    return false;
+}
+
 static GPtrArray *select_manifests(const struct search *search, GError **error)
 {
     g_autoptr(GPtrArray) paths = g_ptr_array_new_with_free_func(g_free);
@@ -234,8 +299,17 @@ static GPtrArray *select_manifests(const struct search *search, GError **error)
         }
         if (is_var_file(search, candidate) || is_included_by_another_stage(search, candidate))
             continue;
-        bool is_manifest = manifest_file_has_extension(candidate->path);
-        g_ptr_array_add(is_manifest ? paths : search->ignored, g_strdup(candidate->path));
+        bool has_extension = manifest_file_has_extension(candidate->path);
+        if (is_of_program(search, candidate)) {
+            if (has_extension) g_ptr_array_add(search->ignored, g_strdup(candidate->path));
+            continue;
+        }
+        if (candidate->cause != 0) {
+            error_set(error, ERROR_INVALID, "cannot read %s: %s", candidate->path,
+                      g_strerror(candidate->cause));
+            return NULL;
+        }
+        g_ptr_array_add(has_extension ? paths : search->ignored, g_strdup(candidate->path));
     }
     g_ptr_array_sort(search->ignored, compare_strings);
     return g_steal_pointer(&paths);
@@ -246,6 +320,7 @@ GPtrArray *manifest_search(const struct manifest_sources *sources, GPtrArray *ig
 {
     g_autoptr(GPtrArray) candidates = g_ptr_array_new_with_free_func(candidate_free);
     g_autoptr(GPtrArray) patterns = g_ptr_array_new_with_free_func(g_free);
+    g_autoptr(GPtrArray) programs = g_ptr_array_new_with_free_func(g_free);
     g_autoptr(GHashTable) visited = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(GHashTable) included = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
     g_autoptr(cJSON) vars = cJSON_CreateObject();
@@ -254,6 +329,7 @@ GPtrArray *manifest_search(const struct manifest_sources *sources, GPtrArray *ig
                             .visited = visited,
                             .included = included,
                             .patterns = patterns,
+                            .programs = programs,
                             .vars = vars};
     for (char **path = sources->paths; *path != NULL; path++)
         if (!add_argument(&search, *path, error)) return NULL;

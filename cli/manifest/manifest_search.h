@@ -1,7 +1,8 @@
 /* manifest_search.h — finds the manifests in directories. Blocks; any thread.
  *
  * Overlooking a manifest would prune its workloads, so every visible YAML or JSON file counts as
- * one unless it is known to be a file of variables or an included file. */
+ * one unless it is known to be a file of variables or an included file. In a directory that a
+ * manifest names as its `source`, it is the other way round: most files there are the program's. */
 #ifndef BROOD_CLI_MANIFEST_MANIFEST_SEARCH_H
 #define BROOD_CLI_MANIFEST_MANIFEST_SEARCH_H
 

@@ -396,8 +396,8 @@ static void warn_of_ignored(GPtrArray *ignored)
     EACH_POINTER (const char, path, ignored) {
         g_autofree char *safe = text_for_terminal(path);
         fprintf(stderr,
-                "warning: pruning without reading %s, which is hidden or not a .yaml, .yml or "
-                ".json file\n",
+                "warning: pruning without reading %s, which is hidden or does not look like "
+                "a manifest\n",
                 safe);
     }
     g_ptr_array_set_size(ignored, 0);

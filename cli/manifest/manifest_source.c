@@ -5,6 +5,7 @@
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
+#include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
 #include <fcntl.h>
 #include <stdlib.h>
@@ -22,38 +23,93 @@ struct sources {
 
 /* ---------------------------------------------------------------- what is not shipped */
 
-static void withhold(struct sources *sources, const char *path)
+static void withhold(GArray *withheld, const char *path)
 {
     struct stat status;
-    if (stat(path, &status) == 0) g_array_append_val(sources->withheld, status);
+    if (stat(path, &status) == 0) g_array_append_val(withheld, status);
 }
 
-/* The path that `value`, a scalar in a manifest, names. For g_free. */
-static char *path_of(const struct sources *sources, const cJSON *value)
+/* The path that `value`, a scalar in one of `files`, names. For g_free. */
+static char *path_of(const GPtrArray *files, const cJSON *value)
 {
-    const char *file = manifest_file_at(sources->files, &(int){json_line(value)});
+    const char *file = manifest_file_at(files, &(int){json_line(value)});
     return manifest_file_resolve(file ?: ".", json_source_text(value));
 }
 
-static void withhold_secrets(struct sources *sources, const cJSON *child)
+static void withhold_secrets(GArray *withheld, const GPtrArray *files, const cJSON *child)
 {
     JSON_EACH (secret, json_member(child, "secrets")) {
         const cJSON *file = json_member(secret, "from_file");
         if (!cJSON_IsString(file)) continue;
-        g_autofree char *path = path_of(sources, file);
-        withhold(sources, path);
+        g_autofree char *path = path_of(files, file);
+        withhold(withheld, path);
     }
+}
+
+/* A program's own data may have a name and a command or an image, so that is not enough. */
+static bool is_surely_spec(const char *file, const cJSON *child)
+{
+    if (json_member(child, "command") == NULL && json_member(child, "image") == NULL) return false;
+    if (json_member(child, "name") != NULL && json_member(child, "secrets") != NULL) return true;
+    g_autofree char *source = manifest_file_source(file, child);
+    return source != NULL;
+}
+
+/* For a manifest that is not being applied, such as that of another stage. */
+static void withhold_if_manifest(GArray *withheld, const char *path)
+{
+    g_autoptr(cJSON) manifests = cJSON_CreateArray();
+    g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func(g_free);
+    if (!manifests_read(manifests, files, path, NULL)) return;
+    JSON_EACH (manifest, manifests) {
+        JSON_EACH (child, json_member(manifest, "children")) {
+            if (!is_surely_spec(path, child)) continue;
+            withhold(withheld, path);
+            withhold_secrets(withheld, files, child);
+        }
+    }
+}
+
+static bool may_be_manifest(const struct source_entry *entry)
+{
+    if (!S_ISREG(entry->status.st_mode) || entry->status.st_size > LIMIT_MANIFEST_BYTES)
+        return false;
+    return manifest_file_has_extension(entry->path) &&
+           strstr(entry->path, "node_modules/") == NULL &&
+           strstr(entry->path, "site-packages/") == NULL;
+}
+
+static bool is_withheld(const GArray *withheld, const struct source_entry *entry)
+{
+    if (S_ISDIR(entry->status.st_mode)) return false;
+    EACH_ELEMENT (const struct stat, other, withheld)
+        if (other->st_dev == entry->status.st_dev && other->st_ino == entry->status.st_ino)
+            return true;
+    return false;
+}
+
+static void remove_withheld(const struct sources *sources, const char *directory,
+                            GPtrArray *entries)
+{
+    g_autoptr(GArray) withheld = g_array_copy(sources->withheld);
+    EACH_POINTER (const struct source_entry, entry, entries) {
+        if (!may_be_manifest(entry)) continue;
+        g_autofree char *path = g_build_filename(directory, entry->path, NULL);
+        withhold_if_manifest(withheld, path);
+    }
+    for (guint i = entries->len; i-- > 0;)
+        if (is_withheld(withheld, entries->pdata[i])) g_ptr_array_remove_index(entries, i);
 }
 
 static void find_withheld(struct sources *sources, const cJSON *manifests, char *const *var_files)
 {
     EACH_POINTER (const struct manifest_file, file, sources->files)
-        withhold(sources, file->name);
+        withhold(sources->withheld, file->name);
     for (; var_files != NULL && *var_files != NULL; var_files++)
-        withhold(sources, *var_files);
+        withhold(sources->withheld, *var_files);
     JSON_EACH (manifest, manifests)
         JSON_EACH (child, json_member(manifest, "children"))
-            withhold_secrets(sources, child);
+            withhold_secrets(sources->withheld, sources->files, child);
     /* The files in `brood apply - <app.yaml >apply.log`. */
     struct stat status;
     for (int stream = STDIN_FILENO; stream <= STDERR_FILENO; stream++)
@@ -72,8 +128,9 @@ static const char *pack(struct sources *sources, const char *path, GError **erro
     }
     const char *known = g_hash_table_lookup(sources->sums, real);
     if (known != NULL) return known;
-    g_autoptr(GPtrArray) entries = source_tree_list(real, sources->withheld, error);
+    g_autoptr(GPtrArray) entries = source_tree_list(real, error);
     if (entries == NULL) return NULL;
+    remove_withheld(sources, real, entries);
     if (entries->len == 0) {
         error_set(error, ERROR_INVALID, "%s has no files, apart from those that are left out",
                   real);
@@ -126,7 +183,7 @@ static bool convert(struct sources *sources, cJSON *child, const cJSON *source, 
     if (written == NULL || *written == '\0') {
         error_set(error, ERROR_INVALID, "'source' must be the path of a directory, such as '.'");
     } else if (sources->blobs != NULL) {
-        g_autofree char *path = path_of(sources, source);
+        g_autofree char *path = path_of(sources->files, source);
         sum = pack(sources, path, error);
         g_prefix_error(error, "cannot pack '%s': ", written);
     }

@@ -24,24 +24,25 @@ static const char default_rules[] = ".git\n.hg\n.svn\n.brood\n" SOURCE_IGNORE_FI
 
 struct listing_walk {
     const char *top;
-    const GArray *withheld;
     GPtrArray *rules, *entries;
 };
+
+/* A directory named .env is usually a virtual environment, but may also hold secrets. */
+static bool has_environment(const char *directory, const char *name)
+{
+    g_autofree char *venv = g_build_filename(directory, name, "pyvenv.cfg", NULL);
+    g_autofree char *conda = g_build_filename(directory, name, "conda-meta", NULL);
+    return g_file_test(venv, G_FILE_TEST_EXISTS) || g_file_test(conda, G_FILE_TEST_EXISTS);
+}
 
 static GPtrArray *read_rules(const char *directory, GError **error)
 {
     g_autofree char *path = g_build_filename(directory, SOURCE_IGNORE_FILE, NULL), *own = NULL;
     bool exists = lstat(path, &(struct stat){0}) == 0;
     if (exists && !g_file_get_contents(path, &own, NULL, error)) return NULL;
-    g_autofree char *text = g_strconcat(default_rules, own, NULL);
+    const char *kept = has_environment(directory, ".env") ? "!/.env\n" : "";
+    g_autofree char *text = g_strconcat(default_rules, kept, own, NULL);
     return ignore_rules_parse(text);
-}
-
-static bool is_withheld(const struct listing_walk *walk, const struct stat *status)
-{
-    EACH_ELEMENT (const struct stat, other, walk->withheld)
-        if (other->st_dev == status->st_dev && other->st_ino == status->st_ino) return true;
-    return false;
 }
 
 static bool add_directory(struct listing_walk *walk, const char *path, unsigned depth,
@@ -55,7 +56,6 @@ static bool add_entry(struct listing_walk *walk, const char *path, unsigned dept
     if (ignore_rules_exclude(walk->rules, path, S_ISDIR(status.st_mode))) return true;
     errno = cause;
     if (cause != 0) return fail_errno(error, "read", whole);
-    if (is_withheld(walk, &status)) return true;
     if (!S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode) && !S_ISLNK(status.st_mode)) {
         g_autofree char *safe = text_for_terminal(whole);
         fprintf(stderr, "warning: leaving out %s, which is a socket, a pipe or a device\n", safe);
@@ -107,12 +107,12 @@ static bool add_directory(struct listing_walk *walk, const char *path, unsigned 
     return true;
 }
 
-GPtrArray *source_tree_list(const char *directory, const GArray *withheld, GError **error)
+GPtrArray *source_tree_list(const char *directory, GError **error)
 {
     g_autoptr(GPtrArray) rules = read_rules(directory, error);
     if (rules == NULL) return NULL;
     g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func(g_free);
-    if (!add_directory(&(struct listing_walk){directory, withheld, rules, entries}, "", 0, error))
+    if (!add_directory(&(struct listing_walk){directory, rules, entries}, "", 0, error))
         return NULL;
     return g_steal_pointer(&entries);
 }

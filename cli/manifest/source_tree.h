@@ -13,10 +13,10 @@ struct source_entry {
     char path[]; /* relative to the directory */
 };
 
-/* Lists what the ignore file and the default rules leave, without the files in `withheld`, an array
- * of struct stat. Each directory precedes its entries, which are in the order of their bytes. Warns
- * on stderr of special files, and omits them. The result is for g_ptr_array_unref. Returns NULL
- * with an error if an entry cannot be read, or if a node would refuse so many or so deep ones. */
-GPtrArray *source_tree_list(const char *directory, const GArray *withheld, GError **error);
+/* Lists what the ignore file and the default rules leave. Each directory precedes its entries,
+ * which are in the order of their bytes. Warns on stderr of special files, and omits them. The
+ * result is for g_ptr_array_unref. Returns NULL with an error if an entry cannot be read, or if a
+ * node would refuse so many or so deep ones. */
+GPtrArray *source_tree_list(const char *directory, GError **error);
 
 #endif

@@ -138,6 +138,29 @@ def test_only_a_change_of_content_is_a_release(cluster):
     assert cluster.run("rm", "-f", str(other / "app.yaml")).returncode == 0, "without packing"
 
 
+def test_manifests_are_told_from_the_files_of_the_program(cluster):
+    shipped = {
+        "package.json": '{"name": "web", "source": "index.js"}',
+        "tsconfig.json": "{ // a comment\n}",
+        "fruit.json": '[{"name": "apple", "image": "apple.png"}]',
+        "compose.yaml": "services:\n  web:\n    command: x\n",
+        "node_modules/a/a.json": '{"name": "a", "command": "a"}',
+        ".env/pyvenv.cfg": "",
+    }
+    other = "name: other\nsource: ..\ncommand: sleep 100000\nupdate: {stable: 0}\n"
+    omitted = {"deploy/other.yaml": other + "secrets: {A: {from_file: key}}", "deploy/key": "x"}
+    top = project(cluster, shipped | omitted | {"app.yaml": SLEEPER, "a/.env/password": "x"})
+    (top / "python").symlink_to("/on/the/nodes")
+    apply(cluster, top)
+    assert files_in(deployed(cluster)) == {*shipped, "python"}
+    done = cluster.run("apply", "-f", str(top))
+    assert done.returncode == 0 and "1 unchanged" in done.stdout, done
+    assert {child["name"] for child in cluster.children()} == {"web", "other"}
+    (top / "deploy/other.yaml").write_text(other + "env: {")
+    done = cluster.run("apply", "-f", str(top))
+    assert done.returncode != 0 and "other.yaml" in done.stderr
+
+
 def test_compiled_modules_of_an_environment_stay_valid(cluster):
     place = "venv/lib/python3/site-packages"
     top = project(
