@@ -1,19 +1,21 @@
 #include "cli/image/image_cache.h"
 #include "lib/base/each.h"
 #include "lib/base/fail_errno.h"
+#include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/base/files/folder.h"
 #include "lib/base/files/small_file.h"
 #include "lib/model/spec/artifact.h"
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 
 #define CACHE_BYTES (UINT64_C(10) << 30)
 #define CACHE_FILES 1000
 #define SCRATCH "scratch-"
-#define SCRATCH_SECONDS (24 * 60 * 60)
 
 void flat_image_free(struct flat_image *image)
 {
@@ -59,14 +61,75 @@ void image_cache_record(const char *key, const struct flat_image *image)
     small_file_replace(path, text, strlen(text), NULL);
 }
 
+/* ---------------------------------------------------------------- scratch directories */
+
+static const int terminal_signals[] = {SIGINT, SIGHUP};
+static volatile sig_atomic_t deferred_signal;
+
+/* Valid while `count` is not 0. */
+static struct {
+    unsigned count; /* of this process's directories */
+    int lock;       /* a shared lock on the cache, or -1 */
+    struct sigaction actions[G_N_ELEMENTS(terminal_signals)];
+} scratch;
+
+static void defer_signal(int number)
+{
+    deferred_signal = number;
+}
+
+static void remove_abandoned(const char *root)
+{
+    g_autoptr(GDir) directory = g_dir_open(root, 0, NULL);
+    EACH_FILE_NAME (name, directory) {
+        g_autofree char *path = cache_path(name, "");
+        if (g_str_has_prefix(name, SCRATCH)) folder_remove(path, NULL);
+    }
+}
+
+static void begin_scratch(const char *root)
+{
+    scratch.count++;
+    if (scratch.count > 1) return;
+    scratch.lock = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (flock(scratch.lock, LOCK_EX | LOCK_NB) == 0) remove_abandoned(root);
+    flock(scratch.lock, LOCK_SH);
+    /* A second signal ends the process at once. */
+    struct sigaction action = {.sa_handler = defer_signal,
+                               .sa_flags = (int)(SA_RESTART | SA_RESETHAND)};
+    for (size_t i = 0; i < G_N_ELEMENTS(terminal_signals); i++) {
+        sigaction(terminal_signals[i], NULL, &scratch.actions[i]);
+        if (scratch.actions[i].sa_handler != SIG_IGN) sigaction(terminal_signals[i], &action, NULL);
+    }
+}
+
+static void end_scratch(void)
+{
+    g_assert(scratch.count > 0);
+    scratch.count--;
+    if (scratch.count > 0) return;
+    close_if_open(&scratch.lock);
+    for (size_t i = 0; i < G_N_ELEMENTS(terminal_signals); i++)
+        sigaction(terminal_signals[i], &scratch.actions[i], NULL);
+    if (deferred_signal != 0) raise(deferred_signal);
+}
+
 char *image_cache_make_scratch(GError **error)
 {
-    g_autofree char *directory = cache_path("", ""), *path = cache_path(SCRATCH, "XXXXXX");
-    if (g_mkdir_with_parents(directory, 0700) == 0 && g_mkdtemp(path) != NULL)
-        return g_steal_pointer(&path);
-    fail_errno(error, "write to", directory);
+    g_autofree char *root = cache_path("", ""), *path = cache_path(SCRATCH, "XXXXXX");
+    bool has_root = g_mkdir_with_parents(root, 0700) == 0;
+    if (has_root) begin_scratch(root);
+    if (has_root && g_mkdtemp(path) != NULL) return g_steal_pointer(&path);
+    fail_errno(error, "write to", root);
     g_prefix_error(error, "XDG_CACHE_HOME must be a writable directory: ");
+    if (has_root) end_scratch();
     return NULL;
+}
+
+void image_cache_remove_scratch(const char *path)
+{
+    folder_remove(path, NULL);
+    end_scratch();
 }
 
 /* ---------------------------------------------------------------- the bound */
@@ -90,15 +153,10 @@ static void trim(void)
     g_autofree char *root = cache_path("", "");
     g_autoptr(GDir) directory = g_dir_open(root, 0, NULL);
     g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func(g_free);
-    int64_t now_seconds = g_get_real_time() / G_USEC_PER_SEC;
     EACH_FILE_NAME (name, directory) {
         g_autofree char *path = cache_path(name, "");
         struct stat status;
-        if (lstat(path, &status) != 0) continue;
-        if (g_str_has_prefix(name, SCRATCH)) {
-            if (now_seconds - status.st_mtime > SCRATCH_SECONDS) folder_remove(path, NULL);
-            continue;
-        }
+        if (g_str_has_prefix(name, SCRATCH) || lstat(path, &status) != 0) continue;
         struct cached_file *file = g_malloc(sizeof *file + strlen(path) + 1);
         *file = (struct cached_file){(uint64_t)status.st_size, status.st_mtime};
         memcpy(file->path, path, strlen(path) + 1);

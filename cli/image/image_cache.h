@@ -20,9 +20,11 @@ struct flat_image *image_cache_find(const char *key);
 /* The image's archive must be in the cache. A failure only makes a later command slower. */
 void image_cache_record(const char *key, const struct flat_image *image);
 
-/* Returns a new, empty directory in the cache, for g_free, or NULL with an error. The caller
- * removes it. What an interrupted command has left is removed after a day. */
+/* Returns a new, empty directory in the cache, for g_free, or NULL with an error. Until
+ * it is removed, SIGINT and SIGHUP, which a terminal also sends to skopeo and brood-unpack, are
+ * deferred. What a killed command has left is removed when no other has such a directory. */
 char *image_cache_make_scratch(GError **error);
+void image_cache_remove_scratch(const char *path);
 /* Moves an archive from such a directory into the cache, and removes the least recently used ones
  * that exceed the cache's size. */
 bool image_cache_keep(const char *path, struct summed_file *archive, GError **error);

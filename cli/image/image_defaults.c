@@ -6,6 +6,7 @@
 #include <signal.h>
 #include <string.h>
 
+#define ARTIFACTS "${BROOD_ARTIFACTS}"
 #define VOLUMES_MAX 64
 
 static bool is_set(const cJSON *object, const char *key)
@@ -100,6 +101,15 @@ static cJSON *variables_of(const cJSON *config)
     return variables;
 }
 
+/* The node does this only to its own PATH. */
+static void prefer_artifacts(const cJSON *child, cJSON *variables)
+{
+    const char *path = json_string(variables, "PATH");
+    if (path == NULL || !g_str_has_prefix(json_string_or_empty(child, "cwd"), ARTIFACTS)) return;
+    g_autofree char *longer = g_strconcat(ARTIFACTS "/bin:", path, NULL);
+    json_put(variables, "PATH", cJSON_CreateString(longer));
+}
+
 static void set_variables(cJSON *child, const cJSON *variables)
 {
     JSON_EACH (variable, variables) {
@@ -169,6 +179,7 @@ bool image_defaults_apply(cJSON *child, const cJSON *config, GPtrArray *warnings
     if (!set_command(child, config, error)) return false;
     cJSON_DeleteItemFromObjectCaseSensitive(image, "args");
     g_autoptr(cJSON) variables = variables_of(config);
+    prefer_artifacts(child, variables);
     set_variables(child, variables);
     set_port(child, config, variables);
     set_data_path(image, config, warnings);

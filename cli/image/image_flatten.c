@@ -3,7 +3,6 @@
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/base/files/autoclose.h"
-#include "lib/base/files/folder.h"
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
@@ -127,6 +126,6 @@ struct flat_image *image_flatten(const struct image_request *request, const char
     g_strv_builder_addv(builder, (const char **)request->architectures);
     g_auto(GStrv) arguments = g_strv_builder_end(builder);
     struct flat_image *image = run(request, (const char *const *)arguments, scratch, error);
-    folder_remove(scratch, NULL);
+    image_cache_remove_scratch(scratch);
     return image;
 }

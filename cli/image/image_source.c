@@ -1,6 +1,5 @@
 #include "cli/image/image_source.h"
 #include "lib/base/error.h"
-#include "lib/base/files/folder.h"
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -127,7 +126,7 @@ static struct flat_image *pull(const struct image_request *request, const char *
     /* Its output is progress, which must not get into a pipe or a file. */
     if (run_skopeo(request, words, isatty(STDOUT_FILENO) ? NULL : &output, error))
         image = image_flatten(request, scratch, "", error);
-    folder_remove(scratch, NULL);
+    image_cache_remove_scratch(scratch);
     return image;
 }
 

@@ -42,6 +42,10 @@ static bool check_child(const cJSON *child, const struct json_path *at, struct f
     if (*reference == '\0')
         return json_path_refuse_key(&inside, "reference", fault,
                                     "'image' requires a name in a registry, or a path");
+    if (g_regex_match_simple("^(\\w+://)?(?!oci:|dir:|\\w+-archive:)[^./][^/@]*:[^/]*@[^/]+/",
+                             reference, G_REGEX_RAW, 0))
+        return json_path_refuse_key(&inside, "reference", fault,
+                                    "a reference must not contain a password; use 'skopeo login'");
     if (is_set(image, "digest"))
         return json_path_refuse_key(&inside, "digest", fault,
                                     "to require a digest, write it in the reference: NAME@DIGEST");

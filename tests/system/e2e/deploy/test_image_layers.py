@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import random
+import signal
 import subprocess
 import tarfile
 import tempfile
@@ -277,10 +278,32 @@ def test_the_cache_saves_work_and_repairs_itself(laptop):
     old.touch()
     os.truncate(old, 10 << 30)
     abandoned.mkdir()
-    for path in old, abandoned:
-        os.utime(path, (1, 1))
+    os.utime(old, (1, 1))
     assert "flattening" in laptop.apply(layout).stderr
     assert archive.read_bytes() == content and not old.exists() and not abandoned.exists()
+
+
+def test_a_pull_in_progress_keeps_its_files_until_it_is_interrupted(laptop):
+    (laptop.path / "skopeo").write_text(f"#!/bin/sh\necho >{laptop.path}/began\nexec sleep 100\n")
+    (laptop.path / "skopeo").chmod(0o755)
+    os.mkfifo(laptop.path / "began")
+    (laptop.path / "slow.yaml").write_text("{name: slow, image: 'dir:slow'}")
+    variables = {"XDG_CACHE_HOME": laptop.path / "cache", "PATH": f"{laptop.path}:/usr/bin:/bin"}
+    command = ["env", "--default-signal", f"{laptop.build}/brood", "apply", "--render", "slow.yaml"]
+    with subprocess.Popen(command, cwd=laptop.path, env=variables, process_group=0) as slow:
+        try:
+            (laptop.path / "began").read_text()
+            laptop.spec(laptop.image([{"a": "1"}]))
+            assert len(list(laptop.cache.glob("scratch-*"))) == 1
+        finally:
+            os.killpg(slow.pid, signal.SIGINT)
+    assert slow.returncode == -signal.SIGINT and not list(laptop.cache.glob("scratch-*"))
+
+
+def test_a_password_in_a_reference_is_refused_and_not_repeated(laptop):
+    for prefix in "", "docker://":
+        done = laptop.apply(prefix + "dev:hunter2@registry.example/app:1")
+        assert "skopeo login" in done.stderr and "hunter2" not in done.stderr + done.stdout
 
 
 def test_the_image_supplies_what_the_spec_does_not_set(laptop):
@@ -312,6 +335,8 @@ def test_the_image_supplies_what_the_spec_does_not_set(laptop):
     (laptop.path / "source").mkdir()
     (laptop.path / "source/app.py").touch()
     assert laptop.spec(layout, source="source")["cwd"] == "${BROOD_ARTIFACTS}"
+    spec = laptop.spec(laptop.image([], COMMAND | {"Env": ["PATH=/opt/bin"]}), source="source")
+    assert spec["env"] == {"PATH": "${BROOD_ARTIFACTS}/bin:/opt/bin"}
 
     config = {"Entrypoint": [""], "Cmd": ["./x"], "StopSignal": "3", "Env": ["PORT=81"]}
     spec = laptop.spec(laptop.image([], config), expose=True)
