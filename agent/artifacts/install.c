@@ -90,11 +90,16 @@ static bool await_unpacker(const struct install *install, pid_t pid, int output,
                      g_strchomp(message));
 }
 
+static bool is_image(const Brood__Artifact *artifact)
+{
+    return g_strcmp0(artifact->to, IMAGE_TARGET) == 0;
+}
+
 static bool unpack(const struct install *install, const Brood__Artifact *artifact, const char *file,
                    GError **error)
 {
     if (!artifact->unpack) return true;
-    g_autofree char *target = artifact_target(artifact);
+    g_autofree char *target = is_image(artifact) ? g_strdup(".") : artifact_target(artifact);
     g_autofree char *reserve = g_strdup_printf("%" G_GUINT64_FORMAT, reserve_bytes(install));
     const char *arguments[] = {install->unpacker, target, reserve, NULL}, *environment[] = {NULL};
     autoclose int archive = open(file, O_RDONLY | O_CLOEXEC), output = -1;
@@ -175,6 +180,10 @@ static bool fill(const struct install *install, GError **error)
     if (!tree_sanitize(root, error)) return false;
     if (!for_each(install, place_file, error)) return false;
     if (!tree_sanitize(root, error)) return false;
+    /* Every file of an image is readable, but children reach them only through an overlay. */
+    const GPtrArray *artifacts = install->request->artifacts;
+    bool is_private = artifacts->len == 1 && is_image(artifacts->pdata[0]);
+    if (is_private && !make_folder(root, 0700, error)) return false;
     return tree_sync(root, error);
 }
 

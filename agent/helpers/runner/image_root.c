@@ -13,6 +13,7 @@
 #include "lib/base/files/autoclose.h"
 #include "lib/base/files/directory_files.h"
 #include "lib/model/spec/isolation.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/spec.h"
 #include <errno.h>
 #include <fcntl.h>
@@ -104,11 +105,17 @@ static char *resolve(const char *path)
     return g_steal_pointer(&done);
 }
 
+static bool is_in_artifacts(const struct exec_context *context, const char *path)
+{
+    return context->spec->n_artifacts > 0 && sandbox_path_is_within(path, ISOLATION_ARTIFACTS_PATH);
+}
+
 /* Where to put something so that the child finds it at `path`, for g_free. The links among its
  * parents are followed, because a directory in the place of /lib would hide all libraries. They are
  * hidden if they lead to something else that the child is given. */
 static char *locate(const struct exec_context *context, const char *path)
 {
+    if (is_in_artifacts(context, path)) return g_strdup(path);
     g_autofree char *above = g_path_get_dirname(path), *name = g_path_get_basename(path);
     g_autofree char *parent = resolve(above);
     if (parent == NULL) return g_strdup(path);
@@ -226,16 +233,44 @@ static bool prepare_mount(const struct exec_context *context, struct image_mount
 }
 
 /* If this fails, the child's process says that it cannot enter the directory. */
-static void supply_working_directory(const Brood__ChildSpec *spec)
+static void supply_working_directory(const struct exec_context *context)
 {
+    const Brood__ChildSpec *spec = context->spec;
     if (spec->cwd == NULL || strchr(spec->cwd, '$') != NULL) return;
     g_autofree char *real = resolve(spec->cwd);
-    if (real == NULL) return;
+    if (real == NULL || is_in_artifacts(context, real)) return; /* it might hide a link there */
     g_autofree char *original = g_strconcat(IMAGE_FILES, real, NULL);
     if (access(original, F_OK) == 0 || errno != ENOENT) return;
     g_autofree char *path = g_strconcat(SKELETON, real, NULL);
     int made = mount_point_make(path, true);
     close_if_open(&made);
+}
+
+static bool mount_overlay(const char *point, const char *layers)
+{
+    g_autofree char *options = g_strconcat("lowerdir=", layers, NULL);
+    return mount("image", point, "overlay", MS_RDONLY | MS_NOSUID | MS_NODEV, options) == 0;
+}
+
+/* The artifacts lie over the image's own /app, as if they had been copied there. That directory is
+ * named by a descriptor, because the target of a link could add layers or options. */
+static bool mount_artifacts(const char *point)
+{
+    g_autofree char *original = find_original(ISOLATION_ARTIFACTS_PATH);
+    autoclose int own = original != NULL ? open(original, O_PATH | O_DIRECTORY | O_CLOEXEC) : -1;
+    if (own < 0 && original != NULL && errno != ENOENT && errno != ENOTDIR) return false;
+    g_autoptr(GString) layers =
+        g_string_new(SKELETON ISOLATION_ARTIFACTS_PATH ":" ISOLATION_ARTIFACTS_PATH);
+    if (own >= 0) g_string_append_printf(layers, ":/proc/self/fd/%d", own);
+    return mount_overlay(point, layers->str);
+}
+
+static bool attach(const struct exec_context *context, const struct image_mount *mount)
+{
+    g_autofree char *point = g_strconcat(ROOT, mount->path, NULL);
+    bool has_artifacts =
+        context->spec->n_artifacts > 0 && g_str_equal(mount->path, ISOLATION_ARTIFACTS_PATH);
+    return has_artifacts ? mount_artifacts(point) : mount_tree_attach(mount->tree, point);
 }
 
 static bool build(const struct exec_context *context, struct start_failure *failure)
@@ -247,16 +282,13 @@ static bool build(const struct exec_context *context, struct start_failure *fail
     EACH_ELEMENT (struct image_mount, each, context->image_mounts)
         if (!prepare_mount(context, each))
             return exec_context_fail(failure, "image: cannot mount '%s'", each->path);
-    supply_working_directory(context->spec);
-    if (mount("image", ROOT, "overlay", MS_RDONLY | MS_NOSUID | MS_NODEV,
-              "lowerdir=" SKELETON ":" IMAGE_FILES) != 0)
+    supply_working_directory(context);
+    if (!mount_overlay(ROOT, SKELETON ":" IMAGE_FILES))
         return exec_context_fail(failure, "image: cannot mount an overlay file system");
     g_array_sort(context->image_mounts, compare_mounts);
-    EACH_ELEMENT (const struct image_mount, each, context->image_mounts) {
-        g_autofree char *point = g_strconcat(ROOT, each->path, NULL);
-        if (!mount_tree_attach(each->tree, point))
+    EACH_ELEMENT (const struct image_mount, each, context->image_mounts)
+        if (!attach(context, each))
             return exec_context_fail(failure, "image: cannot mount '%s'", each->path);
-    }
     return true;
 }
 

@@ -51,11 +51,11 @@ static const char *advise_on_writing(const char *text, const Brood__ChildSpec *s
 {
     bool is_in_artifacts = may_concern_artifacts(text, spec);
     if (spec->image != NULL && is_in_artifacts)
-        return "the image and /app are read-only: write to $HOME or /tmp, or name the directory in "
-               "image.data_path";
+        return "the image and /app are read-only: write to $BROOD_DATA_DIR or /tmp, or name the "
+               "directory in image.data_path";
     if (spec->image != NULL)
         return "the image is read-only: name the directory in image.data_path to keep its files, "
-               "or in 'directories' for scratch files, or write to $HOME or /tmp";
+               "or in 'directories' for scratch files, or write to $BROOD_DATA_DIR or /tmp";
     if (is_in_artifacts)
         return "/app is read-only; an isolated child writes to BROOD_DATA_DIR, /tmp, and "
                "sandbox.writable";

@@ -216,11 +216,12 @@ char *artifacts_folder(Brood__Artifact *const *artifacts, size_t count)
     return folder;
 }
 
-/* To a node, an image is an ordinary archive. The result borrows from `image`. */
+/* The result borrows from `image`. */
 static Brood__Artifact artifact_of_image(const Brood__Image *image)
 {
     Brood__Artifact artifact = BROOD__ARTIFACT__INIT;
     artifact.blob = image->blob;
+    artifact.to = IMAGE_TARGET;
     MESSAGE_SET(&artifact, unpack, true);
     return artifact;
 }

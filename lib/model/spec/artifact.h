@@ -36,6 +36,8 @@ char *artifact_describe(const Brood__Artifact *artifact);
 char *artifacts_folder(Brood__Artifact *const *artifacts, size_t count);
 /* The same for the directory that holds the spec's image; NULL if it has none. */
 char *image_folder(const Brood__ChildSpec *spec);
+/* To a node, an image is an archive with this `to`, which no spec may give to an artifact. */
+#define IMAGE_TARGET "/"
 
 /* Whether a node must fetch anything before it can start the spec. */
 bool spec_has_downloads(const Brood__ChildSpec *spec);

@@ -72,10 +72,10 @@ static bool check_data_path(const Brood__ChildSpec *spec, const struct json_path
     if (is_reserved)
         return json_path_refuse_key(at, "data_path", fault,
                                     "'%.64s' is reserved for the files that brood supplies", path);
-    if (spec->n_artifacts == 0 || !sandbox_path_is_within(path, ISOLATION_ARTIFACTS_PATH))
-        return true;
+    if (spec->n_artifacts == 0 || !g_str_equal(path, ISOLATION_ARTIFACTS_PATH)) return true;
     return json_path_refuse_key(at, "data_path", fault,
-                                ISOLATION_ARTIFACTS_PATH " has the artifacts, and is read-only");
+                                ISOLATION_ARTIFACTS_PATH
+                                " has the artifacts; name a directory in it, or another");
 }
 
 static bool check_image(const Brood__ChildSpec *spec, const struct json_path *at,

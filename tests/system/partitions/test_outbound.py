@@ -7,7 +7,7 @@ import socket
 
 import pytest
 
-from tests.lib import tenants
+from tests.lib import images, tenants
 from tests.lib.harness import assert_stays, call, wait_until
 from tests.system.partitions.machines import NET
 from tests.system.partitions.test_tenants import (
@@ -257,6 +257,21 @@ def test_names_resolve_wherever_the_nodes_name_servers_are(cluster):
             found = shell(cluster, f"files/key{number}", f"RES_OPTIONS={options} {resolve}")
             assert found == INTERNET, (servers, options)
     assert not reaches(cluster, "169.254.169.253", 53)
+
+
+@pytest.mark.needs("busybox")
+def test_an_image_resolves_names_and_reaches_the_internet(cluster):
+    command = ["/usr/bin/python3", "-Sc", NAME_SERVER, "127.0.0.53"]
+    deploy(cluster, {"name": "dns", "user": "root", "command": command})
+    wait_until("it listens", lambda: "listening" in run(cluster, "logs", "dns"))
+    pathlib.Path(RUN, "resolv.conf").write_text("nameserver 127.0.0.53\n")
+    layout = images.busybox_image(pathlib.Path(cluster.directory, "image"))
+    deploy(cluster, {"name": "boxed", "image": str(layout), "command": "sleep 1000"})
+    with socket.create_server((INTERNET, 5001)) as server:
+        server.settimeout(30)
+        shell(cluster, "boxed", "nc example.test 5001 -e echo hello")
+        with server.accept()[0] as client:
+            assert client.recv(5) == b"hello"
 
 
 def test_an_idle_key_has_no_gateway_and_loses_no_packet(cluster):

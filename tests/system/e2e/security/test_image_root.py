@@ -126,6 +126,41 @@ def test_keys_share_a_read_only_image_and_have_their_own_files(cluster):
     assert image["reference"] in shown and image["digest"] in shown
 
 
+@pytest.mark.parametrize("place", ["app", "srv/a:b,c"])
+def test_artifacts_lie_over_the_files_of_the_image(cluster, place):
+    files = {f"{place}/{name}": "image" for name in ("main", "etc/kept", "etc/config", "data/old")}
+    if place != "app":
+        files["app"] = symlink(f"/{place}")
+    image = push(cluster, images.busybox_layer() | files) | {"data_path": "/app/data"}
+    artifacts = [{"text": "spec", "to": "etc/config"}]
+    deploy(cluster, "app", image, artifacts=artifacts, cwd="/app")
+    script = "touch data/new; echo $(cat main) $(cat etc/kept) $(cat etc/config) $(ls data)"
+    assert shell(cluster, "app", f"{script}; if touch x; then false; fi") == "image image spec new"
+    (programs,) = pathlib.Path(cluster.agent_directory("n1")).glob("artifacts/*/bin")
+    assert programs.parent.stat().st_mode & 0o777 == 0o700
+
+
+def test_a_keys_files_are_those_at_the_data_path(cluster):
+    image = push(cluster, images.busybox_layer()) | {"data_path": "/var/lib/notes"}
+    deploy(cluster, "notes", image, count="on_demand")
+    run(cluster, "start", "notes/ann")
+    shell(cluster, "notes/ann", "echo kept >/var/lib/notes/note")
+    run(cluster, "stop", "notes/ann")
+    archive = f"{cluster.directory}/ann.tar.zst"
+    run(cluster, "child", "files", "get", "notes/ann", archive)
+    run(cluster, "child", "files", "put", "notes/bob", archive)
+    run(cluster, "start", "notes/bob")
+    assert shell(cluster, "notes/bob", "cat /var/lib/notes/note") == "kept"
+
+
+def test_a_scheduled_job_runs_in_its_image(cluster):
+    image = push(cluster, images.busybox_layer() | {"mark": "of the image\n"})
+    spec = {"name": "job", "image": image, "command": "cat /mark", "schedule": "0 0 1 1 *"}
+    run(cluster, "apply", "-f", "-", stdin=json.dumps(spec))
+    run(cluster, "job", "trigger", "job")
+    wait_until("it has run", lambda: "of the image" in cluster.run("logs", "job").stdout)
+
+
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=0)
 def test_paths_of_the_node_appear_without_the_agents_files(cluster, var_lib):  # noqa: F811
     image = push(cluster, images.busybox_layer())
@@ -244,7 +279,7 @@ def test_a_spec_that_cannot_run_safely_is_refused(cluster):
         "/etc",
         "/proc/1",
         "/.brood",
-        "/app/data",
+        "/app",
     ]
     cases = [
         ({"isolation": False}, "/isolation"),
