@@ -13,6 +13,7 @@ agent_libagent_a_SOURCES = \
 	agent/artifacts/artifact_refs.c agent/artifacts/artifact_refs.h \
 	agent/artifacts/workload_downloads.c agent/artifacts/workload_downloads.h \
 	agent/artifacts/cache.c agent/artifacts/cache.h \
+	agent/artifacts/fetch.c agent/artifacts/fetch.h \
 	agent/artifacts/install.c agent/artifacts/install.h \
 	agent/checks/check_command.c agent/checks/check_command.h \
 	agent/checks/checks.c agent/checks/checks.h \

@@ -12,18 +12,6 @@
 #define LINGER_MS 60000
 #define NEVER UINT64_MAX
 
-/* The downloads of all directories of one spec, which run side by side. */
-struct artifact_fetch {
-    GQueue parts; /* the struct fetch_part that have not ended */
-    artifact_fetched *done;
-    void *data;
-};
-
-struct fetch_part {
-    struct artifact_fetch *fetch;
-    struct artifact_wait *wait;
-};
-
 struct need {
     struct artifact_refs *refs;
     char *name;
@@ -40,7 +28,7 @@ struct need {
 
 struct artifact_refs {
     struct artifact_refs_options options;
-    struct artifact_cache *cache; /* NULL until a child has artifacts */
+    struct artifact_fetcher fetcher; /* its cache is NULL until something is needed */
     struct workload_downloads *downloads;
     GHashTable *children; /* name → struct need */
     GTree *due;           /* the struct need that have a due time, by that time */
@@ -94,54 +82,6 @@ static struct need *need_of(const struct artifact_refs *refs, const char *name)
     return g_hash_table_lookup(refs->children, name);
 }
 
-void artifact_fetch_cancel(struct artifact_fetch *fetch)
-{
-    for (struct fetch_part *part; (part = g_queue_pop_head(&fetch->parts)) != NULL; g_free(part))
-        artifact_wait_cancel(part->wait);
-    g_free(fetch);
-}
-
-/* The first error ends the fetch. */
-static void on_part_fetched(const GError *error, void *data)
-{
-    g_autofree struct fetch_part *part = data;
-    struct artifact_fetch *fetch = part->fetch;
-    g_queue_remove(&fetch->parts, part);
-    if (error == NULL && fetch->parts.length > 0) return;
-    struct artifact_fetch ended = *fetch;
-    artifact_fetch_cancel(fetch);
-    ended.done(error, ended.data);
-}
-
-static struct artifact_request *request_new(const struct artifact_refs *refs,
-                                            const Brood__ArtifactSet *set)
-{
-    struct artifact_request *request = g_new0(struct artifact_request, 1);
-    request->artifacts = g_ptr_array_new_with_free_func(message_free);
-    EACH_REPEATED (const Brood__Artifact, artifact, set, artifacts)
-        g_ptr_array_add(request->artifacts, message_copy(&artifact->base));
-    g_autofree char *path = g_strdup_printf("/v1/agents/%s/blobs/", refs->options.node);
-    request->blob_urls = session_urls(refs->options.session, path);
-    request->credentials.tls = refs->options.tls;
-    return request;
-}
-
-struct artifact_fetch *artifact_refs_fetch(struct artifact_refs *refs,
-                                           Brood__ArtifactSet *const *sets, size_t count,
-                                           artifact_fetched *done, void *data)
-{
-    struct artifact_fetch *fetch = g_new(struct artifact_fetch, 1);
-    *fetch = (struct artifact_fetch){G_QUEUE_INIT, done, data};
-    for (size_t i = 0; i < count; i++) {
-        struct fetch_part *part = g_new(struct fetch_part, 1);
-        part->fetch = fetch;
-        part->wait =
-            artifact_cache_fetch(refs->cache, request_new(refs, sets[i]), on_part_fetched, part);
-        g_queue_push_tail(&fetch->parts, part);
-    }
-    return fetch;
-}
-
 static void on_prefetched(const GError *error, void *data)
 {
     struct need *need = data;
@@ -161,8 +101,8 @@ static void prefetch(struct need *need)
         manager_assignment(need->refs->options.manager, need->name);
     set_due(need, NEVER);
     if (assignment != NULL && assignment->n_fetch > 0)
-        need->fetch = artifact_refs_fetch(need->refs, assignment->fetch, assignment->n_fetch,
-                                          on_prefetched, need);
+        need->fetch = artifact_fetch_begin(&need->refs->fetcher, assignment->fetch,
+                                           assignment->n_fetch, on_prefetched, need);
 }
 
 static void on_timer(void *data)
@@ -175,7 +115,7 @@ static void on_timer(void *data)
         if (need->gone) g_hash_table_remove(refs->children, need->name);
         else prefetch(need);
     if (need != NULL) deadline_set(&refs->timer, need->due_ms);
-    if (g_hash_table_size(refs->children) < before) artifact_cache_trim(refs->cache);
+    if (g_hash_table_size(refs->children) < before) artifact_cache_trim(refs->fetcher.cache);
 }
 
 static void list_needed(GHashTable *folders, bool disk_full, void *data)
@@ -189,8 +129,8 @@ static void list_needed(GHashTable *folders, bool disk_full, void *data)
 
 static void open_cache(struct artifact_refs *refs)
 {
-    if (refs->cache == NULL)
-        refs->cache = artifact_cache_open(refs->options.loop, &refs->options.cache);
+    if (refs->fetcher.cache == NULL)
+        refs->fetcher.cache = artifact_cache_open(refs->options.loop, &refs->options.cache);
 }
 
 static struct need *need_add(struct artifact_refs *refs, const char *name)
@@ -217,7 +157,7 @@ static void record_folders(struct need *need, const Brood__Assignment *assignmen
         g_hash_table_add(need->folders, artifacts_folder(set->artifacts, set->n_artifacts));
     EACH_REPEATED (const char, folder, assignment, keep)
         g_hash_table_add(need->folders, g_strdup(folder));
-    if (g_hash_table_size(need->folders) < before) artifact_cache_trim(need->refs->cache);
+    if (g_hash_table_size(need->folders) < before) artifact_cache_trim(need->refs->fetcher.cache);
 }
 
 void artifact_refs_update(struct artifact_refs *refs, const char *name)
@@ -247,13 +187,13 @@ void artifact_refs_follow(struct artifact_refs *refs, const Brood__Downloads *do
 {
     if (downloads->n_items > 0) open_cache(refs);
     workload_downloads_follow(refs->downloads, downloads);
-    if (refs->cache != NULL) artifact_cache_trim(refs->cache);
+    if (refs->fetcher.cache != NULL) artifact_cache_trim(refs->fetcher.cache);
 }
 
 void artifact_refs_evict(struct artifact_refs *refs)
 {
     open_cache(refs);
-    artifact_cache_evict(refs->cache);
+    artifact_cache_evict(refs->fetcher.cache);
 }
 
 struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
@@ -263,10 +203,11 @@ struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Bro
     g_auto(GStrv) folders = spec_folders(spec);
     bool has_all = true;
     for (char **folder = folders; has_all && *folder != NULL; folder++)
-        has_all = artifact_cache_has(refs->cache, *folder);
+        has_all = artifact_cache_has(refs->fetcher.cache, *folder);
     if (has_all) return NULL;
     g_autoptr(GPtrArray) sets = spec_artifact_sets(spec);
-    return artifact_refs_fetch(refs, (Brood__ArtifactSet **)sets->pdata, sets->len, done, data);
+    return artifact_fetch_begin(&refs->fetcher, (Brood__ArtifactSet **)sets->pdata, sets->len, done,
+                                data);
 }
 
 void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *status)
@@ -285,7 +226,8 @@ struct artifact_refs *artifact_refs_open(struct artifact_refs_options options)
     refs->options.cache.data = refs;
     refs->due = g_tree_new(compare_due);
     refs->children = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, need_free);
-    refs->downloads = workload_downloads_open(options.loop, refs, options.session);
+    refs->fetcher = (struct artifact_fetcher){NULL, options.session, options.node, options.tls};
+    refs->downloads = workload_downloads_open(options.loop, &refs->fetcher, options.session);
     deadline_open(&refs->timer, options.loop, on_timer, refs);
     return refs;
 }
@@ -296,6 +238,6 @@ void artifact_refs_close(struct artifact_refs *refs)
     g_hash_table_unref(refs->children);
     workload_downloads_close(refs->downloads);
     g_tree_unref(refs->due);
-    if (refs->cache != NULL) artifact_cache_close(refs->cache);
+    if (refs->fetcher.cache != NULL) artifact_cache_close(refs->fetcher.cache);
     deadline_close_and_free(&refs->timer);
 }

@@ -5,7 +5,7 @@
 #ifndef BROOD_AGENT_ARTIFACTS_ARTIFACT_REFS_H
 #define BROOD_AGENT_ARTIFACTS_ARTIFACT_REFS_H
 
-#include "agent/artifacts/cache.h"
+#include "agent/artifacts/fetch.h"
 #include "agent/life/decide/manager.h"
 #include "agent/session/session.h"
 
@@ -34,15 +34,9 @@ void artifact_refs_follow(struct artifact_refs *refs, const Brood__Downloads *do
 /* Removes all directories that no child needs. */
 void artifact_refs_evict(struct artifact_refs *refs);
 /* Call before a start. Returns NULL if the child's image and artifacts are installed. Otherwise
- * installs them, and calls `done` in a later loop iteration, after which the result is invalid. */
+ * returns the result of artifact_fetch_begin. */
 struct artifact_fetch *artifact_refs_await(struct artifact_refs *refs, const Brood__ChildSpec *spec,
                                            artifact_fetched *done, void *data);
-/* The same for these directories, but `done` is called even if they exist. `count` is not 0. */
-struct artifact_fetch *artifact_refs_fetch(struct artifact_refs *refs,
-                                           Brood__ArtifactSet *const *sets, size_t count,
-                                           artifact_fetched *done, void *data);
-/* `done` is not called. */
-void artifact_fetch_cancel(struct artifact_fetch *fetch);
 /* Adds the result of the child's prefetch to `status`, which borrows it. */
 void artifact_refs_show(const struct artifact_refs *refs, Brood__ChildStatus *status);
 

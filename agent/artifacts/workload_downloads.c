@@ -21,7 +21,7 @@ struct workload_download {
 };
 
 struct workload_downloads {
-    struct artifact_refs *refs;
+    const struct artifact_fetcher *fetcher;
     struct session *session;
     GHashTable *all; /* workload → struct workload_download */
     struct deadline timer;
@@ -69,8 +69,8 @@ static void on_fetched(const GError *error, void *data)
 static void begin(struct workload_download *download)
 {
     download->due_ms = NEVER;
-    download->fetch = artifact_refs_fetch(download->owner->refs, download->wanted->sets,
-                                          download->wanted->n_sets, on_fetched, download);
+    download->fetch = artifact_fetch_begin(download->owner->fetcher, download->wanted->sets,
+                                           download->wanted->n_sets, on_fetched, download);
 }
 
 /* Downloads that nobody waits for take turns, so that a node which has just joined still has
@@ -147,11 +147,12 @@ void workload_downloads_list(const struct workload_downloads *downloads, GHashTa
             g_hash_table_add(folders, *folder);
 }
 
-struct workload_downloads *workload_downloads_open(uv_loop_t *loop, struct artifact_refs *refs,
+struct workload_downloads *workload_downloads_open(uv_loop_t *loop,
+                                                   const struct artifact_fetcher *fetcher,
                                                    struct session *session)
 {
     struct workload_downloads *downloads = g_new0(struct workload_downloads, 1);
-    downloads->refs = refs;
+    downloads->fetcher = fetcher;
     downloads->session = session;
     downloads->all = table_new();
     deadline_open(&downloads->timer, loop, on_timer, downloads);

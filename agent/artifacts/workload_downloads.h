@@ -4,10 +4,11 @@
 #ifndef BROOD_AGENT_ARTIFACTS_WORKLOAD_DOWNLOADS_H
 #define BROOD_AGENT_ARTIFACTS_WORKLOAD_DOWNLOADS_H
 
-#include "agent/artifacts/artifact_refs.h"
+#include "agent/artifacts/fetch.h"
 
 /* Borrows its arguments. */
-struct workload_downloads *workload_downloads_open(uv_loop_t *loop, struct artifact_refs *refs,
+struct workload_downloads *workload_downloads_open(uv_loop_t *loop,
+                                                   const struct artifact_fetcher *fetcher,
                                                    struct session *session);
 /* Cancels the downloads. Freed by the loop's next turn. */
 void workload_downloads_close(struct workload_downloads *downloads);

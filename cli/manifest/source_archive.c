@@ -101,7 +101,7 @@ static bool write_header(struct packing *packing, const struct member *member, G
 
 /* ---------------------------------------------------------------- compiled Python modules */
 
-/* "a/__pycache__/b.cpython-313.pyc" gives "a/b.py", for g_free. NULL for any other file. */
+/* The source of a file in __pycache__, for g_free. NULL for any other file. */
 static char *module_of(const char *path)
 {
     g_autofree char *cache = g_path_get_dirname(path), *name = g_path_get_basename(cache);

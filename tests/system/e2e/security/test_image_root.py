@@ -103,7 +103,8 @@ def test_keys_share_a_read_only_image_and_have_their_own_files(cluster):
         echo $PWD $HOME $BROOD_DATA_DIR $CACHE_DIRECTORY; echo $(ls /etc)
         test "$(id -un) $(id -gn)" = "$USER $USER"; grep -q ":$HOME:" /etc/passwd
         test -r $BROOD_TOKEN_FILE; test -r ${{PYTHONPATH}}/brood*; test -d /sys/fs/cgroup
-        grep -q nameserver /etc/resolv.conf; nc $(hostname) 80 </dev/null; nc localhost 80 </dev/null
+        grep -q nameserver /etc/resolv.conf
+        nc $(hostname) 80 </dev/null; nc localhost 80 </dev/null
         for each in /x /mark /bin/x /etc/passwd /app/x /new/directory/x {shared}/x; do
             if touch $each 2>/dev/null; then echo $each is writable; fi
         done
