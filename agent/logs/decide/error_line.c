@@ -14,6 +14,8 @@ static const char *const surroundings[] = {
     "[signal ",                          /* Go */
     "exit status ",                      /* go run */
     "Emitted 'error' event on ",         /* Node.js */
+    "Require stack:",                    /* Node.js */
+    "- /",                               /* Node.js, the modules in that stack */
     "Node.js v",                         /* Node.js */
     "The above exception was ",          /* Python */
     "During handling of the above exce", /* Python */
