@@ -4,6 +4,8 @@
 /* These are writable in every isolated child, and are in memory. */
 #define TEMPORARY_PATHS "/tmp /var/tmp /dev/shm"
 #define FIRST_UNPRIVILEGED_PORT 1024
+#define ANY_ADDRESSES "0.0.0.0 :: [::]"
+#define LOOPBACK_ADDRESSES "127.* ::1 [::1]"
 #define HTTP_PORTS "80 8000 8080"
 
 /* ----------------------------------------------------------------- volumes */
@@ -90,9 +92,10 @@ static void report_mount(struct draft *child, struct mount mount)
     if (mount.kind == MOUNT_TMPFS) report_tmpfs(child, "volumes", mount.target);
     else if (mount.kind == MOUNT_BIND)
         draft_lose(child, LOSS_LOST, "volumes",
-                   "nothing is mounted at %s; if the program writes there, set image.data_path and "
-                   "'files: local'; if it only reads, ship the files with 'source', which puts "
-                   "them at /app",
+                   "the host's files are not mounted at %s. If that is the image's only volume, or "
+                   "you name it in image.data_path, it begins empty and stays on its node; "
+                   "otherwise it is "
+                   "read-only. To ship files, use 'source', which puts them at /app",
                    mount.target);
     else
         draft_lose(child, LOSS_LOST, "volumes",
@@ -150,6 +153,8 @@ static struct port read_port(struct import *import, const cJSON *item)
 
 static bool can_expose(const struct draft *child, struct port port)
 {
+    /* Anybody can reach the proxy, so a port that is confined to an address stays a port. */
+    if (*port.address != '\0' && !text_among(port.address, ANY_ADDRESSES)) return false;
     return text_among(port.target, HTTP_PORTS) && json_member(child->spec, "expose") == NULL &&
            !text_matches(child->name, "\\.|--");
 }
@@ -175,15 +180,16 @@ static void convert_port(struct draft *child, struct port port, cJSON *local_lab
     if (is_privileged)
         draft_set(child, "process.ambient_capabilities",
                   text_split(import, "CAP_NET_BIND_SERVICE", " "), "a port below 1024");
-    if (text_among(port.address, "127.* ::1 [::1]") && !list_has(local_labels, label))
+    if (text_among(port.address, LOOPBACK_ADDRESSES) && !list_has(local_labels, label))
         list_append(local_labels, label);
-    else if (!text_among(port.address, "127.* ::1 [::1] 0.0.0.0 :: [::]") && *port.address != '\0')
+    else if (!text_among(port.address, LOOPBACK_ADDRESSES " " ANY_ADDRESSES) &&
+             *port.address != '\0')
         draft_lose(child, LOSS_UNCONFINED, "ports", "port %s is not confined to %s", port.target,
                    port.address);
     if (is_mapped && *port.published != '\0')
         draft_lose(child, LOSS_LOST, "ports",
                    "ports are not mapped, so clients must use port %s instead of %s; for HTTP, "
-                   "'expose: %s' gives it a URL",
+                   "'expose: %s' gives it a public URL",
                    port.target, port.published, label);
 }
 
