@@ -2,12 +2,15 @@
 #include "cli/manifest/manifest_file.h"
 #include "cli/manifest/source_archive.h"
 #include "cli/manifest/source_tree.h"
+#include "cli/output/table.h"
 #include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/base/fail_errno.h"
 #include "lib/model/limits.h"
 #include "lib/model/spec/artifact.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -116,6 +119,84 @@ static void find_withheld(struct sources *sources, const cJSON *manifests, char 
         if (fstat(stream, &status) == 0) g_array_append_val(sources->withheld, status);
 }
 
+/* ---------------------------------------------------------------- warnings */
+
+/* Of each kind, for one directory. */
+#define WARNINGS_MAX 5
+
+static bool is_private(const struct stat *status)
+{
+    return (status->st_mode & (S_IRGRP | S_IROTH)) == 0;
+}
+
+/* The modes of installed packages are not their user's choice. */
+static bool is_in_environment(const char *directory, const char *path)
+{
+    g_autofree char *parent = g_strconcat("/", path, NULL);
+    if (strstr(parent, "/node_modules/") != NULL) return true;
+    for (char *slash; (slash = strrchr(parent, '/')) != parent;) {
+        *slash = '\0';
+        g_autofree char *venv = g_build_filename(directory, parent, "pyvenv.cfg", NULL);
+        g_autofree char *conda = g_build_filename(directory, parent, "conda-meta", NULL);
+        if (access(venv, F_OK) == 0 || access(conda, F_OK) == 0) return true;
+    }
+    return false;
+}
+
+/* A link that leaves and comes back counts too, because the directory has another name on a node.
+ */
+static bool is_link_to_outside(const char *directory, const struct source_entry *entry)
+{
+    if (!S_ISLNK(entry->status.st_mode)) return false;
+    g_autofree char *link = g_build_filename(directory, entry->path, NULL);
+    g_autofree char *target = g_file_read_link(link, NULL);
+    if (target == NULL || *target == '/') return false;
+    g_autofree char *parent = g_path_get_dirname(entry->path);
+    g_autofree char *joined = g_build_filename(parent, target, NULL);
+    g_auto(GStrv) names = g_strsplit(joined, "/", -1);
+    int depth = 0;
+    for (char **name = names; *name != NULL && depth >= 0; name++)
+        if (strcmp(*name, "..") == 0) depth--;
+        else if (**name != '\0' && strcmp(*name, ".") != 0) depth++;
+    return depth < 0;
+}
+
+static void warn_of_entry(const char *directory, const struct source_entry *entry, const char *text,
+                          unsigned *count)
+{
+    *count += 1;
+    g_autofree char *path = g_build_filename(directory, entry->path, NULL);
+    g_autofree char *safe = text_for_terminal(path);
+    if (*count <= WARNINGS_MAX) fprintf(stderr, "warning: %s %s\n", safe, text);
+}
+
+static void warn_of_entries(const char *directory, const GPtrArray *entries)
+{
+    /* Under a strict umask everything is private, so a mode says nothing. */
+    struct stat top;
+    bool is_open = stat(directory, &top) == 0 && !is_private(&top);
+    unsigned private_count = 0, link_count = 0;
+    const char *named = NULL; /* the last private entry, which may be a directory */
+    EACH_POINTER (const struct source_entry, entry, entries) {
+        if (is_link_to_outside(directory, entry))
+            warn_of_entry(directory, entry,
+                          "is a link that leaves the source, so it will dangle on a node",
+                          &link_count);
+        if (!is_open || !is_private(&entry->status)) continue;
+        if (named != NULL && sandbox_path_is_within(entry->path, named)) continue;
+        if (is_in_environment(directory, entry->path)) continue;
+        named = entry->path;
+        warn_of_entry(directory, entry,
+                      "is private, but other users of a node may be able to read its upload; list "
+                      "it in " SOURCE_IGNORE_FILE ", or make it readable",
+                      &private_count);
+    }
+    if (private_count > WARNINGS_MAX)
+        fprintf(stderr, "warning: %u more files are private\n", private_count - WARNINGS_MAX);
+    if (link_count > WARNINGS_MAX)
+        fprintf(stderr, "warning: %u more links leave the source\n", link_count - WARNINGS_MAX);
+}
+
 /* ---------------------------------------------------------------- packing */
 
 /* Returns the checksum, which is borrowed, or NULL with an error. */
@@ -136,6 +217,7 @@ static const char *pack(struct sources *sources, const char *path, GError **erro
                   real);
         return NULL;
     }
+    warn_of_entries(real, entries);
     g_autofree char *name = g_path_get_basename(real), *label = g_strconcat(name, "/", NULL);
     struct summed_file *archive = source_archive_pack(real, entries, label, error);
     if (archive == NULL) return NULL;

@@ -16,6 +16,8 @@
  * kept, because a node cannot write it, and every start would compile the libraries again. */
 static const char default_rules[] = ".git\n.hg\n.svn\n.brood\n" SOURCE_IGNORE_FILE "\n"
                                     ".env\n.env.*\n.envrc\n"
+                                    ".ssh\n.gnupg\n.aws\n.azure\n.kube\n.docker\n"
+                                    ".netrc\n.git-credentials\n.npmrc\n.pypirc\n.pgpass\n"
                                     "__pycache__/\n!**/lib/python*/**/__pycache__/\n";
 
 /* A node counts the "./" before a path, and a slash after it. */

@@ -161,6 +161,33 @@ def test_manifests_are_told_from_the_files_of_the_program(cluster):
     assert done.returncode != 0 and "other.yaml" in done.stderr
 
 
+def test_credentials_are_left_out_or_named(cluster):
+    omitted = [".ssh/id", ".aws/credentials", ".netrc", "a/.npmrc", ".kube/config"]
+    shipped = ["key.pem", "keys/one", "venv/pyvenv.cfg", "venv/lib/x", "node_modules/a/x"]
+    top = project(cluster, dict.fromkeys(omitted + shipped, "x") | {"app.yaml": SLEEPER})
+    for path in top, *top.rglob("*"):
+        path.chmod(0o755)
+    for name in *omitted, *shipped, "keys", "app.yaml":
+        (top / name).chmod(0o700)
+    links = {"static": "../outside", "a/back": "../../project/a", "a/inside": "../key.pem"}
+    for name, target in links.items():
+        (top / name).symlink_to(target)
+
+    warnings = apply(cluster, top).stderr
+    assert files_in(deployed(cluster)) == {*shipped, *links}
+    assert re.findall(r"project/(\S+) is private", warnings) == ["key.pem", "keys"]
+    assert re.findall(r"project/(\S+) is a link that leaves", warnings) == ["a/back", "static"]
+
+    piped = cluster.run("apply", "-f", "-", "--render", stdin=SLEEPER.replace(".", str(top), 1))
+    assert checksum(cluster, top) in piped.stdout, "a piped manifest is left out too"
+
+    for number in range(5):
+        (top / f"z{number}").touch(0o600)
+    assert "2 more files are private" in apply(cluster, top, "--render").stderr
+    top.chmod(0o700)
+    assert "private" not in apply(cluster, top, "--render").stderr
+
+
 def test_compiled_modules_of_an_environment_stay_valid(cluster):
     place = "venv/lib/python3/site-packages"
     top = project(
