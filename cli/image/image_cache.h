@@ -7,7 +7,9 @@
 #include "lib/model/json/json_tree.h"
 
 struct flat_image {
-    cJSON *description; /* see agent/helpers/unpack/decide/image_index.h */
+    /* See agent/helpers/unpack/decide/image_index.h. It also has `filled_volumes`, the paths of the
+     * volumes in which the image has files. */
+    cJSON *description;
     struct summed_file *archive;
 };
 typedef struct flat_image flat_image;

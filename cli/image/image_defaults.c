@@ -1,7 +1,9 @@
 #include "cli/image/image_defaults.h"
+#include "lib/base/each.h"
 #include "lib/base/error.h"
 #include "lib/model/limits.h"
 #include "lib/model/schema/spec.pb-c.h"
+#include "lib/model/spec/sandbox_paths.h"
 #include "lib/model/spec/signals.h"
 #include <signal.h>
 #include <string.h>
@@ -148,29 +150,84 @@ static void set_port(cJSON *child, const cJSON *config, const cJSON *variables)
 
 /* ---------------------------------------------------------------- volumes */
 
-static void set_data_path(cJSON *image, const cJSON *config, GPtrArray *warnings)
+/* The paths of the volumes, apart from those that every child can write to. */
+static GPtrArray *volumes_of(const cJSON *config)
 {
     static const char *const writable[] = {"/tmp", "/var/tmp", "/run", "/var/run", NULL};
-    g_autoptr(GPtrArray) volumes = g_ptr_array_new_with_free_func(g_free);
+    GPtrArray *volumes = g_ptr_array_new_with_free_func(g_free);
     JSON_EACH (volume, json_member(config, "Volumes")) {
         g_autofree char *path = g_canonicalize_filename(volume->string ?: "", "/");
         if (!g_strv_contains(writable, path) && volumes->len < VOLUMES_MAX)
             g_ptr_array_add(volumes, g_steal_pointer(&path));
     }
-    if (volumes->len == 1 && !is_set(image, "data_path"))
-        json_put(image, "data_path", cJSON_CreateString(volumes->pdata[0]));
-    const char *data = json_string_or(image, "data_path", brood__image__data_path__default_value);
-    for (guint i = 0; i < volumes->len; i++) {
-        const char *path = volumes->pdata[i];
-        if (g_str_has_prefix(path, data) && strchr("/", path[strlen(data)]) != NULL) continue;
-        g_ptr_array_add(warnings, g_strdup_printf("the image's volume %s is not kept, and is "
-                                                  "read-only by default; 'image.data_path' is %s",
-                                                  path, data));
-    }
+    return volumes;
 }
 
-bool image_defaults_apply(cJSON *child, const cJSON *config, GPtrArray *warnings, GError **error)
+static bool is_filled(const cJSON *description, const char *volume)
 {
+    JSON_EACH (path, json_member(description, "filled_volumes"))
+        if (g_strcmp0(path->valuestring, volume) == 0) return true;
+    return false;
+}
+
+/* Whether the working directory or a word of the command lies in the volume. */
+static bool runs_from(const cJSON *child, const char *volume)
+{
+    if (sandbox_path_is_within(json_string_or_empty(child, "cwd"), volume)) return true;
+    const cJSON *command = json_member(child, "command");
+    const char *program = cJSON_GetStringValue(cJSON_GetArrayItem(command, 0) ?: command);
+    if (program != NULL && sandbox_path_is_within(program, volume)) return true;
+    /* An interpreter's script. A later word is more likely to name the program's data. */
+    const char *script = cJSON_GetStringValue(cJSON_GetArrayItem(command, 1));
+    return script != NULL && sandbox_path_is_within(script, volume) && strcmp(script, volume) != 0;
+}
+
+static bool is_job(const cJSON *child)
+{
+    return is_set(child, "schedule") || json_is(child, "restart", "temporary");
+}
+
+/* Binds the child to its data, as a `state` directory does. Keys are saved by default. */
+static void keep_files(cJSON *child)
+{
+    if (is_set(child, "files") || json_is(child, "count", "on_demand")) return;
+    JSON_EACH (directory, json_member(child, "directories"))
+        if (json_is(directory, "type", "state")) return;
+    json_put(child, "files", cJSON_CreateString("local"));
+}
+
+static void set_data_path(cJSON *child, const cJSON *description, GPtrArray *warnings)
+{
+    cJSON *image = json_member(child, "image");
+    g_autoptr(GPtrArray) volumes = volumes_of(json_member(description, "config"));
+    bool is_explicit = is_set(image, "data_path"), has_volume = false;
+    const char *only = volumes->len == 1 && !is_explicit ? volumes->pdata[0] : NULL;
+    if (only != NULL && !(is_filled(description, only) && runs_from(child, only)))
+        json_put(image, "data_path", cJSON_CreateString(only));
+    const char *data = json_string_or(image, "data_path", brood__image__data_path__default_value);
+    EACH_POINTER (const char, path, volumes) {
+        bool is_kept = sandbox_path_is_within(path, data);
+        has_volume = has_volume || is_kept;
+        if (!is_kept)
+            g_ptr_array_add(warnings,
+                            g_strdup_printf("the image's volume %s is not kept, and is "
+                                            "read-only by default; 'image.data_path' is %s",
+                                            path, data));
+        else if (!is_explicit && is_filled(description, path))
+            g_ptr_array_add(
+                warnings,
+                g_strdup_printf("the data directory begins empty, and hides the image's "
+                                "files in %s; set 'image.data_path' to confirm or change its place",
+                                path));
+    }
+    /* A job often uses the image of a database only for its client. */
+    if (is_explicit || (has_volume && !is_job(child))) keep_files(child);
+}
+
+bool image_defaults_apply(cJSON *child, const cJSON *description, GPtrArray *warnings,
+                          GError **error)
+{
+    const cJSON *config = json_member(description, "config");
     if (cJSON_GetArraySize(json_member(config, "Env")) > LIMIT_EXEC_STRINGS)
         return error_set(error, ERROR_TOO_LARGE, "it has more than %d variables",
                          LIMIT_EXEC_STRINGS);
@@ -182,6 +239,6 @@ bool image_defaults_apply(cJSON *child, const cJSON *config, GPtrArray *warnings
     prefer_artifacts(child, variables);
     set_variables(child, variables);
     set_port(child, config, variables);
-    set_data_path(image, config, warnings);
+    set_data_path(child, description, warnings);
     return set_stop_signal(child, config, error);
 }

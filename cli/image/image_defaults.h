@@ -5,9 +5,10 @@
 
 #include "lib/model/json/json_tree.h"
 
-/* `child` is a valid manifest entry after reader_convert, and loses `image.args`. `config` has the
- * image's Cmd, Env and so on, and may be hostile; the caller validates the result. Adds a sentence
+/* `child` is a valid manifest entry after reader_convert, and loses `image.args`. `description` is
+ * that of a struct flat_image, and may be hostile; the caller validates the result. Adds a sentence
  * for g_free to `warnings` for each setting that has no effect. */
-bool image_defaults_apply(cJSON *child, const cJSON *config, GPtrArray *warnings, GError **error);
+bool image_defaults_apply(cJSON *child, const cJSON *description, GPtrArray *warnings,
+                          GError **error);
 
 #endif

@@ -56,21 +56,23 @@ static bool finish(struct flattener *flattener, GError **error)
 }
 
 /* NULL if it has failed instead. */
-static cJSON *read_description(const struct flattener *flattener)
+static cJSON *read_json_line(const struct flattener *flattener)
 {
     g_autofree char *line = NULL;
     if (getline(&line, &(size_t){0}, flattener->channel) < 0) return NULL;
     return cJSON_Parse(line);
 }
 
-static bool receive_archive(const struct flattener *flattener, struct summed_file *archive,
+static bool receive_archive(const struct flattener *flattener, struct flat_image *image,
                             GError **error)
 {
     if (send(fileno(flattener->channel), "y", 1, MSG_NOSIGNAL) != 1)
         return fail_errno(error, "write to", "brood-unpack");
+    json_put(image->description, "filled_volumes",
+             read_json_line(flattener) ?: cJSON_CreateArray());
     g_autofree char *chunk = g_malloc(CHUNK_BYTES);
     for (size_t size; (size = fread(chunk, 1, CHUNK_BYTES, flattener->channel)) > 0;)
-        if (!summed_file_append(archive, chunk, size, error)) return false;
+        if (!summed_file_append(image->archive, chunk, size, error)) return false;
     if (ferror(flattener->channel)) return fail_errno(error, "read from", "brood-unpack");
     return true;
 }
@@ -81,7 +83,7 @@ static bool make_archive(struct flattener *flattener, const char *scratch, struc
 {
     g_autofree char *path = g_build_filename(scratch, "archive", NULL);
     image->archive = summed_file_open(path, O_RDWR | O_CREAT, error);
-    if (image->archive == NULL || !receive_archive(flattener, image->archive, error)) {
+    if (image->archive == NULL || !receive_archive(flattener, image, error)) {
         kill(flattener->pid, SIGKILL);
         finish(flattener, NULL);
         return false;
@@ -96,7 +98,7 @@ static struct flat_image *run(const struct image_request *request, const char *c
     struct flattener flattener;
     if (!start(&flattener, arguments, scratch, error)) return NULL;
     g_autoptr(flat_image) image = g_new0(struct flat_image, 1);
-    image->description = read_description(&flattener);
+    image->description = read_json_line(&flattener);
     const char *id = json_string(image->description, "id");
     if (id == NULL) {
         if (finish(&flattener, error))
@@ -106,6 +108,9 @@ static struct flat_image *run(const struct image_request *request, const char *c
     g_autoptr(flat_image) cached = image_cache_find(id);
     if (cached != NULL) {
         image->archive = g_steal_pointer(&cached->archive);
+        json_put(image->description, "filled_volumes",
+                 cJSON_Duplicate(json_member(cached->description, "filled_volumes"), true)
+                     ?: cJSON_CreateArray());
         return finish(&flattener, error) ? g_steal_pointer(&image) : NULL;
     }
     fprintf(stderr, "%s: flattening\n", request->reference);

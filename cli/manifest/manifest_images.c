@@ -163,8 +163,7 @@ static bool complete_spec(cJSON *child, const struct flat_image *flat, GError **
         json_put(image, keys[i],
                  cJSON_CreateString(json_string_or_empty(flat->description, keys[i])));
     g_autoptr(GPtrArray) warnings = g_ptr_array_new_with_free_func(g_free);
-    if (!image_defaults_apply(child, json_member(flat->description, "config"), warnings, error))
-        return false;
+    if (!image_defaults_apply(child, flat->description, warnings, error)) return false;
     EACH_POINTER (const char, warning, warnings) {
         g_autofree char *safe = text_for_terminal(warning);
         fprintf(stderr, "warning: %s: %s\n", json_string_or_empty(child, "name"), safe);
@@ -172,10 +171,9 @@ static bool complete_spec(cJSON *child, const struct flat_image *flat, GError **
     return true;
 }
 
-static int resolve_child(struct resolver *resolver, cJSON *child)
+static int resolve_image(struct resolver *resolver, cJSON *child)
 {
     const cJSON *image = json_member(child, "image");
-    if (!is_unresolved(image)) return EXIT_DONE;
     if (resolver->architectures == NULL) {
         int exit_code = find_architectures(resolver);
         if (exit_code != EXIT_DONE) return exit_code;
@@ -189,6 +187,82 @@ static int resolve_child(struct resolver *resolver, cJSON *child)
     return command_fail(EXIT_FAILED, "%s:%d: child '%s': cannot use the image '%s': %s", file, line,
                         json_string_or_empty(child, "name"), json_string(image, "reference"),
                         reason);
+}
+
+/* ---------------------------------------------------------------- what is deployed
+ *
+ * The servers get a complete spec, so they cannot tell what its author has written. */
+
+/* Sets `*entry` to the workload's manifest entry, for cJSON_Delete, or leaves it NULL if there is
+ * none that the token may read. */
+static int get_deployed(struct api *api, const char *name, cJSON **entry)
+{
+    struct api_filter filters[] = {{"name", name}, {0}};
+    g_autofree char *path = api_list_path("/v1/export", filters);
+    g_auto(api_response) response = {0};
+    if (!api_get(api, path, &response))
+        return response.status == 403 || response.status == 404 ? EXIT_DONE : api_fail(&response);
+    JSON_EACH (manifest, json_member(response.json, "manifests"))
+        JSON_EACH (child, json_member(manifest, "children"))
+            if (*entry == NULL && json_is(child, "name", name))
+                *entry = cJSON_Duplicate(child, true);
+    return EXIT_DONE;
+}
+
+static const char *data_path_of(const cJSON *child)
+{
+    return json_string_or(json_member(child, "image"), "data_path",
+                          brood__image__data_path__default_value);
+}
+
+static bool keeps_files(const cJSON *child)
+{
+    if (is_set(child, "files")) return !json_is(child, "files", "disposable");
+    return json_is(child, "count", "on_demand");
+}
+
+/* For a child whose `data_path` is a default. Its program would start as if it had no data. */
+static int check_data_stays(const cJSON *child, const cJSON *deployed)
+{
+    if (!is_set(deployed, "image") || !keeps_files(deployed)) return EXIT_DONE;
+    if (strcmp(data_path_of(child), data_path_of(deployed)) == 0) return EXIT_DONE;
+    g_autofree char *before = text_for_terminal(data_path_of(deployed));
+    g_autofree char *after = text_for_terminal(data_path_of(child));
+    return command_fail(
+        EXIT_CONFLICT,
+        "child '%s': this image would move the data directory from %s to %s, where the "
+        "program may not find its files; set 'image.data_path' to the path at which it expects "
+        "them",
+        json_string(child, "name"), before, after);
+}
+
+/* For a child whose image has a `blob`, as after `brood export`. */
+static int check_reference_is_true(const cJSON *child, const cJSON *deployed)
+{
+    const cJSON *image = json_member(child, "image"), *old = json_member(deployed, "image");
+    if (!json_is(old, "blob", json_string_or_empty(image, "blob")) || !is_set(old, "reference"))
+        return EXIT_DONE;
+    if (!is_set(image, "reference") || json_is(image, "reference", json_string(old, "reference")))
+        return EXIT_DONE;
+    return command_fail(
+        EXIT_CONFLICT,
+        "child '%s': 'image.reference' has changed, but 'image.blob' still selects the "
+        "deployed files; remove 'image.blob' and 'image.digest' to use the reference",
+        json_string(child, "name"));
+}
+
+static int resolve_child(struct resolver *resolver, cJSON *child)
+{
+    const cJSON *image = json_member(child, "image");
+    if (!cJSON_IsObject(image)) return EXIT_DONE;
+    bool has_blob = !is_unresolved(image), has_path = is_set(image, "data_path");
+    int exit_code = has_blob ? EXIT_DONE : resolve_image(resolver, child);
+    if (exit_code != EXIT_DONE || resolver->api == NULL) return exit_code;
+    if (has_blob ? !is_set(image, "reference") : has_path) return EXIT_DONE;
+    g_autoptr(cJSON) deployed = NULL;
+    exit_code = get_deployed(resolver->api, json_string_or_empty(child, "name"), &deployed);
+    if (exit_code != EXIT_DONE) return exit_code;
+    return has_blob ? check_reference_is_true(child, deployed) : check_data_stays(child, deployed);
 }
 
 int manifests_resolve_images(cJSON *manifests, const GPtrArray *files, struct api *api,

@@ -13,6 +13,7 @@ void manifest_fake_images(cJSON *manifest);
 
 /* Gets each image of the valid `manifests`, adds it to `blobs`, and completes its spec. `files` is
  * from manifests_read. The architecture is that of the nodes, or of this machine if `api` is NULL.
+ * Refuses a default that would move existing data, and a new `reference` for the deployed `blob`.
  * Blocks. Prints progress, warnings and errors on stderr, and returns the exit code. */
 int manifests_resolve_images(cJSON *manifests, const GPtrArray *files, struct api *api,
                              struct local_blobs *blobs);

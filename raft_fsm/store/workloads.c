@@ -306,10 +306,17 @@ bool workload_check_keeps_data(const struct state *state, const char *name, int3
                          "behind; give the new workload another name, and copy the files",
                          name);
     if (!old->spec->bound) return true;
+    if (!old->spec->has_state)
+        return fault_set(fault, FAULT_CONFLICT, field,
+                         "this change of 'count' would rename '%s' and leave its local files "
+                         "behind; first apply 'files: saved', then give the new workload another "
+                         "name and 'files: saved', and copy the files",
+                         name);
     g_autoptr(GPtrArray) children = workload_children(state, name);
     const char *node = children->len == 1 ? child_bound_node(children->pdata[0]) : NULL;
     fault_set(fault, FAULT_CONFLICT, field,
-              "'%s' is bound to its data, and this change of 'count' would leave the data behind",
+              "'%s' is bound to its data, and this change of 'count' would leave the data behind; "
+              "only its state directories can be carried over, and not BROOD_DATA_DIR",
               name);
     return fault_advise(fault, ADVICE_RECREATE_ON_NODE, name, node != NULL ? node : "NODE");
 }

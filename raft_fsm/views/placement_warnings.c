@@ -169,6 +169,18 @@ static void check_dropped_paths(const struct spec *current, const Brood__ChildSp
     }
 }
 
+static void check_data_path(const struct spec *current, const Brood__ChildSpec *spec,
+                            GPtrArray *warnings)
+{
+    if (spec->image == NULL || !(current->saved || current->bound)) return;
+    message_autofree Brood__ChildSpec *old = spec_unpack(current);
+    if (old->image == NULL || strcmp(old->image->data_path, spec->image->data_path) == 0) return;
+    add_once(warnings,
+             g_strdup_printf("its data directory moves from %s to %s; the files in it are "
+                             "not rearranged, so the program may not find them",
+                             old->image->data_path, spec->image->data_path));
+}
+
 /* Omitting the field `files` must not silently give up a child's files. */
 static void check_disposal(const struct spec *current, const Brood__ChildSpec *spec,
                            GPtrArray *warnings)
@@ -319,6 +331,7 @@ void placement_warnings(struct node_survey *survey, const Brood__ChildSpec *spec
             add_once(found, g_strdup_printf("'%s' in stop_before does not exist", name));
     if (current != NULL) {
         check_dropped_paths(current->wanted->spec, spec, found);
+        check_data_path(current->wanted->spec, spec, found);
         check_disposal(current->wanted->spec, spec, found);
     } else {
         check_sharing(survey->state, spec, found);

@@ -8,6 +8,7 @@
 #include "lib/base/size_text.h"
 #include "lib/pack/unpack_rules.h"
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #define SPOOL_FILENO 3
@@ -44,6 +45,37 @@ static bool supply_directories(struct image_tree *tree, const cJSON *config, GEr
     JSON_EACH (volume, json_member(config, "Volumes"))
         if (!image_tree_supply_directory(tree, volume->string ?: "", error)) return false;
     return image_tree_supply_directory(tree, json_string_or_empty(config, "WorkingDir"), error);
+}
+
+struct volume_search {
+    GHashTable *empty; /* the volumes in which no file has been seen */
+    cJSON *filled;
+};
+
+/* Hidden files, such as .keep or the .profile of a home directory, are not a program. */
+static bool note_volumes(const struct entry *entry, uint64_t, void *data, GError **)
+{
+    struct volume_search *search = data;
+    if (entry->type == ENTRY_DIRECTORY || g_hash_table_size(search->empty) == 0) return true;
+    g_autofree char *path = g_strconcat("/", entry->path, NULL);
+    for (char *slash; (slash = strrchr(path, '/')) != NULL && slash[1] != '.';) {
+        *slash = '\0';
+        if (g_hash_table_remove(search->empty, path))
+            cJSON_AddItemToArray(search->filled, cJSON_CreateString(path));
+    }
+    return true;
+}
+
+static bool print_filled_volumes(const struct image_tree *tree, const cJSON *config, GError **error)
+{
+    g_autoptr(GHashTable) empty = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    JSON_EACH (volume, json_member(config, "Volumes"))
+        g_hash_table_add(empty, g_canonicalize_filename(volume->string ?: "", "/"));
+    g_autoptr(cJSON) filled = cJSON_CreateArray();
+    if (!image_tree_walk(tree, note_volumes, &(struct volume_search){empty, filled}, error))
+        return false;
+    g_autofree char *text = cJSON_PrintUnformatted(filled);
+    return dprintf(STDOUT_FILENO, "%s\n", text) >= 0 || fail_errno(error, "write to", "stdout");
 }
 
 /* ---------------------------------------------------------------- the archive */
@@ -109,6 +141,7 @@ static bool flatten(char **arguments, GError **error)
     struct image_tree *tree = image_tree_new();
     if (!apply_layers(&files, json_member(image, "layers"), tree, error)) return false;
     if (!supply_directories(tree, json_member(image, "config"), error)) return false;
+    if (!print_filled_volumes(tree, json_member(image, "config"), error)) return false;
     return write_archive(tree, error);
 }
 

@@ -162,7 +162,8 @@ const char *surge_obstacle(const char *name, const Brood__ChildSpec *spec)
     if (spec_has_fixed_port(spec, false)) return "both instances would use the same fixed port";
     if (spec_has_local_state(spec) || spec_has_shared_state(spec))
         return "both instances would write to the same state directory";
-    if (spec_is_bound(spec)) return "the child is bound to its data on one node";
+    if (spec_is_bound(spec))
+        return "the child is bound to its data on one node, unless it has 'files: disposable'";
     if (spec_is_saved(spec)) return "its saved files can have only one writer";
     if (spec->process != NULL && spec->process->pid_file != NULL)
         return "both instances would write to the same pid file";

@@ -357,3 +357,35 @@ def test_mistakes_name_their_field(laptop):
     assert "neither an entry point nor a command" in laptop.refusal(laptop.image([], {}))
     unknown = laptop.image([], COMMAND | {"StopSignal": "SIGNONE"})
     assert "set 'stop_signal'" in laptop.refusal(unknown)
+
+
+def test_a_volume_is_not_disposable_by_default(laptop):
+    layout = str(laptop.image([], COMMAND | {"Volumes": {"/data": {}}}))
+    for fields, files in (
+        ({}, "local"),
+        ({"count": 2}, "local"),
+        ({"files": "disposable"}, "disposable"),
+        ({"count": "on_demand"}, None),
+        ({"restart": "temporary"}, None),
+        ({"directories": [{"type": "state", "path": "app", "shared": True}]}, None),
+    ):
+        assert laptop.spec(layout, **fields).get("files") == files, fields
+    layout = str(laptop.image([], COMMAND))
+    assert "files" not in laptop.spec(layout)
+    explicit = {"reference": layout, "data_path": "/srv"}
+    assert laptop.spec(explicit, restart="temporary")["files"] == "local"
+
+
+def test_a_volume_does_not_hide_the_program(laptop):
+    for name, config, path, warning in (
+        ("app/lib/main.js", {"WorkingDir": "/app"}, None, "volume /app is not kept"),
+        ("app/run", {"Cmd": ["/app/run"]}, None, "volume /app is not kept"),
+        ("app/run", {"Cmd": ["sh", "/app/run"]}, None, "volume /app is not kept"),
+        ("app/seed", {}, "/app", "hides the image's files in /app"),
+        ("app/.keep", {"WorkingDir": "/app"}, "/app", None),
+        ("application", {"WorkingDir": "/app"}, "/app", None),
+    ):
+        layout = laptop.image([{name: "x"}], COMMAND | config | {"Volumes": {"/app/": {}}})
+        for done in laptop.apply(layout), laptop.apply(layout):  # and from the cache
+            assert json.loads(done.stdout)["children"][0]["image"].get("data_path") == path, name
+            assert warning in done.stderr if warning else "warning" not in done.stderr, name

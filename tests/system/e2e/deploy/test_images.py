@@ -70,6 +70,40 @@ def test_only_a_changed_image_restarts_its_child(cluster):
     run(cluster, "rm", "--file", manifest)
 
 
+def test_the_data_in_a_volume_is_not_lost_silently(cluster):
+    deploy = pathlib.Path(cluster.directory, "deploy")
+    script = 'echo "start $(ls ~ | wc -l)"; mktemp -p ~ XXXXXX; exec sleep 1000'
+    for name, volume in ("old", "/var/lib/w/data"), ("new", "/var/lib/w"):
+        config = {"Cmd": ["sh", "-c", script], "Volumes": {volume: {}}}
+        images.busybox_image(deploy / name, config=config)
+
+    def apply(image, *options, exit_code=0, **fields):
+        spec = {"name": "app", "image": image, "shutdown_ms": 100, "update": {"stable": 0}}
+        (deploy / "app.json").write_text(json.dumps(spec | fields))
+        return run(cluster, "apply", str(deploy / "app.json"), *options, exit_code=exit_code)
+
+    apply("./old")
+    wait_for_line(cluster, "start 0")
+    assert cluster.child("app")["binding"] is not None
+    assert "'files: disposable'" in apply("./old", update={"start_first": True}, exit_code=1)
+
+    assert "from /var/lib/w/data to /var/lib/w," in apply("./new", exit_code=4)
+    moved = {"reference": "./new", "data_path": "/var/lib/w"}
+    assert "moves from /var/lib/w/data to /var/lib/w;" in apply(moved, "--dry-run")
+
+    exported = deploy / "exported.yaml"
+    exported.write_text(cluster.run("export", "app").stdout.replace("./old", "./new"))
+    assert "remove 'image.blob'" in run(cluster, "apply", str(exported), exit_code=4)
+
+    assert "first apply 'files: saved'" in apply("./old", count=1, exit_code=4)
+    apply("./old", files="saved")
+    wait_for_line(cluster, "start 1")
+    run(cluster, "stop", "app")
+    apply("./old", name="new", count=1, files="saved")
+    run(cluster, "child", "files", "cp", "app", "new-0", "--replace")
+    wait_until("the copy is used", lambda: "start 2" in run(cluster, "logs", "new-0"))
+
+
 @pytest.fixture
 def registry(cluster):
     """The address of a registry that has the user `dev`."""
