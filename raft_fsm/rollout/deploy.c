@@ -492,6 +492,8 @@ static void set_first_release_defaults(const struct state *state, struct rollout
 {
     for (size_t i = 0; i < draft->change_count; i++)
         if (has_way_back(state, &draft->changes[i])) return;
+    EACH_IN (struct change, change, draft->changes, draft->change_count)
+        change->fails_at_timeout = !change->update->has_max_failures;
     EACH_POINTER (Brood__UpdatePolicy, update, draft->policies) {
         if (!update->has_max_failures) MESSAGE_SET(update, max_failures, FIRST_MAX_FAILURES);
         if (!update->has_on_failure && update->canary == 0)

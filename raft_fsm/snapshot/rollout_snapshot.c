@@ -28,6 +28,7 @@
     COPY(to, from, has_no_fallback);                                                               \
     COPY_OPTIONAL(to, from, tries_secrets);                                                        \
     COPY_OPTIONAL(to, from, was_unproven);                                                         \
+    COPY_OPTIONAL(to, from, fails_at_timeout);                                                     \
     COPY_OPTIONAL(to, from, repeats_job);                                                          \
     COPY_OPTIONAL(to, from, only_secrets)
 

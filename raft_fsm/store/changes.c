@@ -149,10 +149,6 @@ void rollouts_record_stop(struct state *state, const char *workload)
     if (stop_aborts_rollout(state, workload)) rollouts_record_write(state, workload);
 }
 
-/* A crash may be bad luck, and is quick to repeat. A start that has missed ready.timeout has
- * already taken as long as the spec allows. */
-#define FAILURES_PER_TIMEOUT 3
-
 static void step_record_child(struct state *state, enum layer layer, const struct child_record *old,
                               const struct child_record *next)
 {
@@ -177,8 +173,12 @@ static void step_record_child(struct state *state, enum layer layer, const struc
         rollout->progress_index = state->index;
     if (old->assigned->stop_after != NULL && next->assigned->stop_after == NULL)
         rollout->progress_index = state->index;
-    bool has_timed_out = next->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT;
-    step->failures += child_new_failures(old, next) * (has_timed_out ? FAILURES_PER_TIMEOUT : 1);
+    step->failures += child_new_failures(old, next);
+    /* A crash may be bad luck, and is quick to repeat. A start that has missed ready.timeout has
+     * already taken as long as the spec allows. */
+    if (step->change->fails_at_timeout && child_new_failures(old, next) > 0 &&
+        next->failure == BROOD__CHILD_STATUS__FAILURE__START_TIMEOUT)
+        step->failures = step->change->update->max_failures;
     /* No second attempt follows. If it was overdue before, this step may be what repairs it. */
     if (child_start_is_overdue(next) && !child_start_is_overdue(old))
         step->failures = step->change->update->max_failures;

@@ -85,12 +85,13 @@ struct change {
     /* The release includes the workload only because it uses a secret. Each child keeps its spec,
      * even one that an aborted release has left. */
     bool only_secrets;
-    bool tries_secrets;   /* its target uses a new value of the rollout: see secret_store.h */
-    bool repeats_job;     /* it is a job that others await, and has to complete with that value */
-    bool was_unproven;    /* a manifest lists it, and it is new or had not run well */
-    bool adopts;          /* other children that have its replicas' names become replicas */
-    bool was_stopped;     /* so what a rollback creates is stopped too */
-    bool has_no_fallback; /* a child has failed with the very spec that this rollback returns to */
+    bool tries_secrets;    /* its target uses a new value of the rollout: see secret_store.h */
+    bool repeats_job;      /* it is a job that others await, and has to complete with that value */
+    bool was_unproven;     /* a manifest lists it, and it is new or had not run well */
+    bool fails_at_timeout; /* max_failures is a first release's default, which is for crashes */
+    bool adopts;           /* other children that have its replicas' names become replicas */
+    bool was_stopped;      /* so what a rollback creates is stopped too */
+    bool has_no_fallback;  /* a child has failed with the very spec that this rollback returns to */
 };
 
 /* Unlike other records it is changed in place, unless a snapshot shares it. */
