@@ -30,6 +30,11 @@
 #define TURN_MS 20
 /* libuv would run a timer that is due at once before it polls any socket. */
 #define PAUSE_MS 2
+/* A child decides how often its checks fail, and how many descriptors a diagnosis has to read. So a
+ * diagnosis is reused for a while, and all of them get only a part of the loop's time. */
+#define DIAGNOSIS_KEPT_MS 250
+#define DIAGNOSIS_TIME_DIVISOR 20
+#define DIAGNOSIS_BURST_MS 200
 
 /* ---------------------------------------------------------------- checked processes */
 
@@ -44,6 +49,7 @@ struct child_checks {
     struct port_owners *owners;
     char *address; /* the node's own */
     const struct warden_facts *warden;
+    uint64_t diagnoses_paid_ms; /* when those so far will have used no more than their part */
 };
 
 /* One process of a child. */
@@ -59,6 +65,8 @@ struct subject {
     bool request_is_old;                   /* its spec may have another command now */
     uint32_t port;                         /* of the latest probe */
     bool owns_port;                        /* the child itself is known to listen there */
+    char *diagnosis;                       /* of the latest refusal, or NULL */
+    uint64_t diagnosed_ms;
     struct process_owner process_owner;
     /* A busy check may run beside a health check, so it is a subject of its own. */
     struct subject *busy; /* that of this process, or NULL */
@@ -112,6 +120,7 @@ static void subject_free(void *data)
     cancel_probe(subject);
     forget_request(subject);
     notify_close(subject->notify);
+    g_free(subject->diagnosis);
     g_free(subject);
 }
 
@@ -252,19 +261,33 @@ static GArray *find_listening_ports(const struct subject *subject, const Brood__
     return ports;
 }
 
-/* Returns `why`, with where the child listens instead if that is known; for g_free. */
-static char *explain_refusal(const struct subject *subject, const char *why)
+/* Where the child listens instead of on the checked port, for g_free; or NULL if unknown. */
+static char *diagnose_refusal(const struct subject *subject)
 {
     const struct child_checks_hooks *hooks = &subject->checks->hooks;
     struct manager_watched watched = hooks->watched(subject->identity.name, hooks->data);
     /* With `may_run_twice`, a daemon may listen on the child's behalf. */
-    if (watched.watch == WATCH_NOTHING || watched.assignment->spec->may_run_twice)
-        return g_strdup(why);
+    if (watched.watch == WATCH_NOTHING || watched.assignment->spec->may_run_twice) return NULL;
     const Brood__ChildSpec *spec = watched.assignment->spec;
     g_autoptr(GArray) ports = find_listening_ports(subject, spec);
-    if (ports == NULL) return g_strdup(why);
-    g_autofree char *found = port_diagnosis_describe(spec, watched.status, subject->port, ports);
-    return g_strconcat(why, ": ", found, NULL);
+    if (ports == NULL) return NULL;
+    return port_diagnosis_describe(spec, watched.status, subject->port, ports);
+}
+
+/* Returns `why`, with the diagnosis if there is one; for g_free. */
+static char *explain_refusal(struct subject *subject, const char *why)
+{
+    uint64_t now_ms = clock_boot_ms(), *paid_ms = &subject->checks->diagnoses_paid_ms;
+    if (now_ms >= subject->diagnosed_ms + DIAGNOSIS_KEPT_MS &&
+        *paid_ms <= now_ms + DIAGNOSIS_BURST_MS * DIAGNOSIS_TIME_DIVISOR) {
+        g_free(subject->diagnosis);
+        subject->diagnosis = diagnose_refusal(subject);
+        subject->diagnosed_ms = clock_boot_ms();
+        uint64_t taken_ms = subject->diagnosed_ms - now_ms;
+        *paid_ms = MAX(*paid_ms, now_ms) + taken_ms * DIAGNOSIS_TIME_DIVISOR;
+    }
+    if (subject->diagnosis == NULL) return g_strdup(why);
+    return g_strconcat(why, ": ", subject->diagnosis, NULL);
 }
 
 static void on_probe_done(enum probe_result result, const char *why, void *data)
@@ -286,6 +309,7 @@ static void on_probe_done(enum probe_result result, const char *why, void *data)
     }
     bool good = result == PROBE_PASSED;
     subject->owns_port = good;
+    if (result != PROBE_REFUSED) g_clear_pointer(&subject->diagnosis, g_free);
     struct check_decision decision =
         check_probe_done(&subject->policy, good, shown, clock_boot_ms());
     apply_decision(subject, &decision);

@@ -511,8 +511,7 @@ static void show_backoff(struct child *child, uint64_t now_ms, uint64_t wall_ms)
 
 static void show_unhealthy(struct child *child)
 {
-    g_autofree char *reason = g_strdup_printf("stopping: %s", child->failing_why);
-    show_state(child, BROOD__CHILD_STATE__STOPPING, reason);
+    show_state(child, BROOD__CHILD_STATE__STOPPING, child->failing_why ?: "a check failed");
     show_failure(child, child->failing);
 }
 

@@ -84,7 +84,7 @@ START_TEST(a_readiness_timeout_restarts_the_child)
     want_up(s, "web ready=notify"), started(s, "web", 4001), g_string_truncate(s->text, 0);
     at(s, 30000), unhealthy(s, "web", "not ready within 30000 ms"),
         expect(s, "stop web SIGTERM 35000; report web stopping");
-    expect_reason(s, "web", "stopping: not ready within 30000 ms");
+    expect_reason(s, "web", "not ready within 30000 ms");
     ck_assert_int_eq(status_of(s, "web")->failure, BROOD__CHILD_STATUS__FAILURE__HEALTH);
     ck_assert_int_eq(watch_of("web"), WATCH_QUIETLY);
     ck_assert(!unhealthy(s, "web", "once more"));
