@@ -13,6 +13,7 @@
 #include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/dynamic_users.h"
 #include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/host_claims.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/records.h"
@@ -86,6 +87,10 @@ void agent_assignments_collect(struct agent_assignments *collected, const struct
         GPtrArray *records = collect_secrets(state, child);
         if (records != NULL) g_hash_table_insert(collected->secrets, child, records);
     }
+    collected->shadowed = g_hash_table_new(NULL, NULL);
+    EACH_POINTER (struct child_record, child, collected->children)
+        if (!proxy.has_key_header && host_claims_shadow_key(state, child))
+            g_hash_table_add(collected->shadowed, child);
     collected->strays = state_strays(state, NULL, name);
     collected->downloads = node != NULL ? state_node_downloads(state, node, index) : NULL;
 }
@@ -100,6 +105,7 @@ void agent_assignments_clear(struct agent_assignments *collected)
     g_clear_pointer(&collected->children, g_ptr_array_unref);
     g_clear_pointer(&collected->inbox_news, g_ptr_array_unref);
     g_clear_pointer(&collected->secrets, g_hash_table_unref);
+    g_clear_pointer(&collected->shadowed, g_hash_table_unref);
     g_clear_pointer(&collected->strays, g_ptr_array_unref);
     g_clear_pointer(&collected->downloads, message_free);
 }
@@ -168,12 +174,14 @@ static void add_recovery(Brood__Assignment *assignment, const struct child_recor
 }
 
 static void add_route(Brood__Assignment *assignment, const struct child_record *child,
-                      struct expose_proxy proxy)
+                      const struct agent_assignments *collected)
 {
     if (assignment->spec->expose == NULL) return;
     assignment->workload = g_strdup(child_workload_name(child));
-    assignment->url =
-        expose_child_url(assignment->spec->expose, proxy, assignment->workload, assignment->key);
+    struct expose_proxy proxy = {collected->proxy_url, collected->proxy_has_key_header};
+    Brood__Expose expose = *assignment->spec->expose;
+    if (g_hash_table_contains(collected->shadowed, child)) expose.n_hosts = 0;
+    assignment->url = expose_child_url(&expose, proxy, assignment->workload, assignment->key);
 }
 
 /* Applies the default of `isolation`, so that the agent only has to follow the spec. */
@@ -251,8 +259,7 @@ static Brood__Assignment *assignment_of(const struct child_record *child,
     if (child->assigned->reload_index != 0)
         MESSAGE_SET(assignment, reload_index, child->assigned->reload_index);
     add_recovery(assignment, child);
-    add_route(assignment, child,
-              (struct expose_proxy){collected->proxy_url, collected->proxy_has_key_header});
+    add_route(assignment, child, collected);
     return assignment;
 }
 

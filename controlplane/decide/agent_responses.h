@@ -22,6 +22,7 @@ struct agent_assignments {
     GPtrArray *children;   /* struct child_record * */
     GPtrArray *inbox_news; /* likewise, those whose inboxes have changed; NULL if `after` is 0 */
     GHashTable *secrets;   /* child → GPtrArray of its Brood__SecretRecord * */
+    GHashTable *shadowed;  /* the set of children for which host_claims_shadow_key holds */
     GPtrArray *strays;     /* Brood__Stray * */
     Brood__Downloads *downloads; /* see state_node_downloads */
 };

@@ -14,6 +14,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/exposed.h"
+#include "raft_fsm/store/host_claims.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
 #include "raft_fsm/store/reloads.h"
@@ -410,7 +411,9 @@ static char *worker_url(const struct state *state, const struct child_record *ch
 {
     if (!child->spec->exposed) return NULL;
     message_autofree Brood__ChildSpec *spec = spec_unpack(child->spec);
-    return expose_key_url(spec->expose, state_proxy(state), child->spec->service, child_key(child));
+    Brood__Expose expose = *spec->expose;
+    if (host_claims_shadow_key(state, child)) expose.n_hosts = 0;
+    return expose_key_url(&expose, state_proxy(state), child->spec->service, child_key(child));
 }
 
 char *render_worker(const struct state *state, const struct child_record *child)

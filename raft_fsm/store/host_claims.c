@@ -116,3 +116,35 @@ bool host_claim_precedes(const struct workload *first, const struct workload *se
     return is_shared ? first->spec_index > second->spec_index
                      : first->spec_index < second->spec_index;
 }
+
+static bool has_host(const struct workload *workload, const char *host)
+{
+    const char *const *hosts = (const char *const *)workload->wanted->spec->rare->hosts;
+    return hosts != NULL && g_strv_contains(hosts, host);
+}
+
+static bool is_shadowed(const struct state *state, const struct workload *service,
+                        const char *wildcard, const char *key)
+{
+    if (!has_host(service, wildcard)) return true; /* a newer release has dropped it */
+    g_autofree char *host = g_strconcat(key, ".", wildcard + strlen(EXPOSE_WILDCARD), NULL);
+    const char *application = application_name(service->name, service->wanted->spec);
+    EACH_WORKLOAD (other, walk_workloads_of(state, application, NULL)) {
+        if (other == service) continue;
+        if (has_host(other, host)) return true;
+        if (has_host(other, wildcard) && host_claim_precedes(other, service)) return true;
+    }
+    return false;
+}
+
+bool host_claims_shadow_key(const struct state *state, const struct child_record *child)
+{
+    char **hosts = child->is_worker ? child_assigned_spec(child)->rare->hosts : NULL;
+    const struct workload *service =
+        hosts != NULL ? state_service(state, child->spec->service) : NULL;
+    for (char **host = hosts; service != NULL && *host != NULL; host++)
+        if (g_str_has_prefix(*host, EXPOSE_WILDCARD) &&
+            is_shadowed(state, service, *host, child_key(child)))
+            return true;
+    return false;
+}

@@ -16,5 +16,8 @@ bool host_claims_check(const struct state *state, Brood__ChildSpec *const *specs
                        const char *field, struct fault *fault);
 /* Whether `first` precedes `second` for a name that the wanted specs of both have. */
 bool host_claim_precedes(const struct workload *first, const struct workload *second);
+/* Whether another workload takes a name that the wildcards of the child's spec give to its key.
+ * With a wildcard, the cost is linear in the number of its application's workloads. */
+bool host_claims_shadow_key(const struct state *state, const struct child_record *child);
 
 #endif

@@ -145,8 +145,8 @@ char *expose_key_url(const Brood__Expose *expose, struct expose_proxy proxy, con
 char *expose_child_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
                        const char *key)
 {
-    char *url = key != NULL ? expose_key_url(expose, proxy, workload, key) : NULL;
-    return url != NULL ? url : expose_workload_url(expose, proxy, workload, false);
+    if (key != NULL && !proxy.has_key_header) return expose_key_url(expose, proxy, workload, key);
+    return expose_workload_url(expose, proxy, workload, false);
 }
 
 /* ---------------------------------------------------------------- the spec */

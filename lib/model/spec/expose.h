@@ -56,8 +56,8 @@ char *expose_workload_url(const Brood__Expose *expose, struct expose_proxy proxy
 /* The URL whose host name leads to this key. NULL if there is none. */
 char *expose_key_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
                      const char *key);
-/* The value of BROOD_URL. `key` is NULL unless the child is a worker. A key without a host name can
- * only be reached through a key header, and so gets the URL of its service. */
+/* The value of BROOD_URL. `key` is NULL unless the child is a worker. With a key header, a key gets
+ * the URL of its service. Otherwise the result is NULL if no host name leads to the key. */
 char *expose_child_url(const Brood__Expose *expose, struct expose_proxy proxy, const char *workload,
                        const char *key);
 

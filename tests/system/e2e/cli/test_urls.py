@@ -18,7 +18,7 @@ pytestmark = pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 PROGRAM = """
 import os, socket, sys
 server = socket.create_server((sys.argv[1], int(sys.argv[2])))
-text = os.environ.get("BROOD_KEY", "-") + " " + os.environ["BROOD_URL"]
+text = os.environ.get("BROOD_KEY", "-") + " " + os.environ.get("BROOD_URL", "-")
 while True:
     with server.accept()[0] as peer:
         if peer.recv(9999):
@@ -101,12 +101,16 @@ def test_a_secured_cluster_says_what_is_missing_until_it_has_a_proxy_and_a_domai
 def test_the_url_of_a_key_leads_to_that_key(cluster):
     hosts = ["notes.example", "www.notes.example", "*.notes.example"]
     notes = {"name": "notes", "count": "on_demand", "on_demand": {"key_pattern": ".*"}}
+    wiki = notes | {"name": "wiki"}
+    blog = {"name": "blog", "expose": {"hosts": ["blog.notes.example"]}}
     cluster.run("cluster", "set", "--proxy-url", f"http://apps.example:{proxy_port()}")
-    last_lines(apply(cluster, notes | {"expose": {"hosts": hosts}}, notes | {"name": "wiki"}), 1)
+    site = manifest(notes | {"expose": {"hosts": hosts}}, wiki, blog) | {"application": "site"}
+    cluster.api("POST", "/v1/apply?wait", site)
     start_proxy(cluster)
     for service, key, host in (
         ("notes", "alice", "alice.notes.example"),
         ("notes", "www", "www--notes.apps.example"),
+        ("notes", "blog", "blog--notes.apps.example"),
         ("notes", "a.b", "a.b--notes.apps.example"),
         ("wiki", "a--b-", "a--b---wiki.apps.example"),
         ("wiki", "k" * 63, "k" * 63 + ".wiki.apps.example"),
@@ -117,6 +121,8 @@ def test_the_url_of_a_key_leads_to_that_key(cluster):
         assert cluster.api("GET", f"/v1/services/{service}/workers/{key}")["url"] == url
     cluster.run("start", "wiki/Bob")
     assert cluster.api("GET", "/v1/services/wiki/workers/Bob")["url"] is None
+    environment = cluster.run("exec", "wiki/Bob", "--", "env").stdout
+    assert "BROOD_KEY=Bob" in environment and "BROOD_URL" not in environment
 
 
 @pytest.mark.parametrize("isolation", [False, pytest.param(True, marks=pytest.mark.root)])
@@ -151,6 +157,11 @@ def test_a_first_release_with_the_wrong_port_fails_after_one_timeout(cluster):
     assert not re.search("http://", done.stdout)
     assert cluster.child("web")["restarts"] < 3
     assert f"listens on port {port} instead" in cluster.run("status").stdout
+    assert "stopping: stopping" not in done.stdout + done.stderr
+
+    quick = {"name": "patient", "ready": {"timeout_ms": 200}, "update": {"max_failures": 2}}
+    assert apply(cluster, web | quick).returncode == 6
+    assert cluster.child("patient")["restarts"] >= 1, "an explicit max_failures counts timeouts"
 
     apply(cluster, web | {"name": "notes", "count": "on_demand", "command": command(port=port + 1)})
     proxy = start_proxy(cluster)
