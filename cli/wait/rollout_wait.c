@@ -99,6 +99,10 @@ static int conclude_reached(const struct wait *wait, const Brood__Rollout *rollo
         puts(note);
     fflush(stdout);
     int exit_code = wait_report(verdict);
+    g_autoptr(GString) output = g_string_new(NULL);
+    EACH_REPEATED (const Brood__FailingChild, key, rollout, failed_keys)
+        rollout_log_append_output(output, key->log_tail);
+    fputs(output->str, stderr);
     if (exit_code != EXIT_DONE) return exit_code; /* that was the line with the result */
     g_autofree char *line = rollout_log_line(rollout->id, rollout_state(rollout), rollout->reason);
     bool is_repeated = rollout->modify_index < wait->shown_index;

@@ -188,6 +188,12 @@ static void evaluate_failed_keys(const struct workload *service, struct problem_
                       key_failure(key));
         return;
     }
+    const Brood__FailingChild *trial = service_failed_trial(search->state, service->name);
+    if (trial != NULL) {
+        problem_raise(search->list, PROBLEM_WORKERS_DOWN, service->name,
+                      "its release has failed, and no key has worked since: %s", trial->reason);
+        return;
+    }
     key = service_recent_failure(search->state, service->name, search->now_ms);
     if (key != NULL) {
         g_autofree char *others = describe_other_failures(search, key, service->name);

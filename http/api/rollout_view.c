@@ -92,7 +92,7 @@ struct showing {
     void *data; /* for `shown`; or NULL */
     GDestroyNotify data_free;
     Brood__Rollout *message;
-    size_t next_tail;  /* an index into its failing children */
+    size_t next_tail;  /* for failure_at */
     uint64_t until_ms; /* the deadline for reading output */
 };
 
@@ -104,6 +104,14 @@ static void showing_free(void *data)
     g_free(showing);
 }
 
+/* Its failing children, and then its failed keys; NULL after the last. */
+static Brood__FailingChild *failure_at(const Brood__Rollout *message, size_t position)
+{
+    if (position < message->n_failing) return message->failing[position];
+    position -= message->n_failing;
+    return position < message->n_failed_keys ? message->failed_keys[position] : NULL;
+}
+
 static void read_next_tail(struct request *request);
 
 static void on_tail(const struct client_response *response, void *data)
@@ -113,7 +121,7 @@ static void on_tail(const struct client_response *response, void *data)
     const struct showing *showing = request->data;
     size_t size = MIN(response->size, TAIL_BYTES);
     if (response->outcome == CLIENT_RESPONDED && response->status == MHD_HTTP_OK) {
-        showing->message->failing[showing->next_tail - 1]->log_tail =
+        failure_at(showing->message, showing->next_tail - 1)->log_tail =
             g_utf8_make_valid(response->body + response->size - size, (gssize)size);
     }
     read_next_tail(request);
@@ -123,8 +131,12 @@ static void read_next_tail(struct request *request)
 {
     struct showing *showing = request->data;
     uint64_t now_ms = http_thread_now_ms(request->thread);
-    while (showing->next_tail < showing->message->n_failing && now_ms < showing->until_ms) {
-        const Brood__FailingChild *failing = showing->message->failing[showing->next_tail++];
+    const Brood__Rollout *message = showing->message;
+    while (failure_at(message, showing->next_tail) != NULL && now_ms < showing->until_ms) {
+        const Brood__FailingChild *failing = failure_at(message, showing->next_tail++);
+        /* The other failed keys still exist, so their output can be read as usual. */
+        if (showing->next_tail > message->n_failing && !key_name_is_temporary(failing->name))
+            continue;
         g_autofree char *escaped = g_uri_escape_string(failing->name, NULL, FALSE);
         g_autofree char *path =
             g_strdup_printf("/v1/children/%s/logs?stream=both&tail=%d&epoch=%" G_GUINT64_FORMAT,

@@ -109,9 +109,8 @@ static void step_fail(struct state *state, struct step *step, const struct child
     if (child != NULL ? child_is_unplaced(child) && step->failures == 0
                       : step->state == STEP(WAITING) && head->unplaced != NULL)
         MESSAGE_SET(failing, unplaced, true);
-    /* The temporary key has no data that could be to blame. */
     if (blames_worker && !failing->unplaced && child->prefetch == NULL &&
-        !child_is_temporary_key(child)) {
+        (!child_is_temporary_key(child) || temporary_key_may_be_to_blame(child))) {
         worker_step_fail(state, step, failing);
         return;
     }

@@ -1,8 +1,9 @@
 #include "raft_fsm/rollout/temporary_key.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
-#include "lib/model/manifest/key_rules.h"
 #include "lib/model/spec/parameters.h"
+#include "lib/model/spec/pattern.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/child/child_admission.h"
 #include "raft_fsm/child/child_specs.h"
 #include "raft_fsm/child/lifecycle.h"
@@ -13,9 +14,13 @@
 /* It has nothing to save, and the release waits for its end. */
 #define STOP_WITHIN_MS 1000
 
-static bool names_key(const char *path)
+static bool has_program_per_key(const Brood__ChildSpec *spec)
 {
-    return path != NULL && strstr(path, "${BROOD_KEY}") != NULL;
+    static const char *const variables[] = {"${BROOD_KEY}", "${BROOD_NAME}", "${BROOD_REPLICA}",
+                                            "${BROOD_DATA_DIR}"};
+    for (size_t i = 0; spec->n_command > 0 && i < G_N_ELEMENTS(variables); i++)
+        if (strstr(spec->command[0], variables[i]) != NULL) return true;
+    return spec->cwd != NULL && strstr(spec->cwd, "${BROOD_KEY}") != NULL;
 }
 
 static bool has_node(const struct state *state, const Brood__ChildSpec *spec)
@@ -29,12 +34,19 @@ const char *temporary_key_obstacle(const struct state *state, const struct chang
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(change->to->spec);
     if (parameters_find_missing(spec, PARAMETERS_NONE) != NULL) return "a parameter has no default";
-    if (!key_check_new(spec, TEMPORARY_KEY, &(struct fault){0}))
-        return "its key_pattern or host name does not allow '" TEMPORARY_KEY "'";
     if (change->to->spec->has_shared) return "its keys write to a shared directory";
-    if (names_key(spec->cwd) || (spec->n_command > 0 && names_key(spec->command[0])))
-        return "each key needs a program or directory of its own";
+    if (has_program_per_key(spec)) return "each key needs a program or directory of its own";
     return has_node(state, spec) ? NULL : "no node matches it";
+}
+
+bool temporary_key_may_be_to_blame(const struct child_record *worker)
+{
+    if (worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
+        worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
+        worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT)
+        return false;
+    message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
+    return !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY);
 }
 
 void temporary_key_start(struct state *state, struct step *step)

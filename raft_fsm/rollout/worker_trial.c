@@ -406,8 +406,13 @@ void worker_step_fail(struct state *state, struct step *step, Brood__FailingChil
     if (head->n_failed_keys >= LIMIT_FAILING)
         message_free(head->failed_keys[--head->n_failed_keys]);
     MESSAGE_APPEND(head, failed_keys, failure);
-    step->change->canary_state.keys_failed += 1;
-    step->has_failed = true;
+    if (key_name_is_temporary(step->name)) {
+        /* It has no vote, and would only fail again. */
+        step->change->canary_state.sleepers_tried = SLEEPERS_TRIED_MAX;
+    } else {
+        step->change->canary_state.keys_failed += 1;
+        step->has_failed = true;
+    }
     worker_step_excuse(state, step);
     if (head->awaits_promotion) rollout_enter(state, rollout, ROLLOUT(RUNNING), "");
 }

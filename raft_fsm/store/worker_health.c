@@ -3,6 +3,7 @@
 #include "raft_fsm/store/drift.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/rollouts.h"
 #include "raft_fsm/store/worker_places.h"
 
 /* How long a worker that kept crashing must run to count as recovered. */
@@ -197,5 +198,20 @@ const struct key_record *service_recent_crashes(const struct state *state, const
         if (key->rare->failed_ms != 0) crashes += 1;
         if (crashes == CRASHED_KEYS_MIN) return key;
     }
+    return NULL;
+}
+
+const Brood__FailingChild *service_failed_trial(const struct state *state, const char *service)
+{
+    const struct workload *record = state_service(state, service);
+    const struct rollout *release = state_rollout(state, record->spec_index);
+    if (release == NULL || release->head->state != BROOD__ROLLOUT__STATE__FAILED ||
+        record->ran_well ||
+        service_has_working_key(state, service, spec_fingerprint(record->wanted->spec)))
+        return NULL;
+    g_autofree char *trial = key_name(service, TEMPORARY_KEY);
+    EACH_REPEATED (const Brood__FailingChild, failure, release->head, failing)
+        if (strcmp(failure->name, trial) == 0 || strcmp(failure->name, service) == 0)
+            return failure;
     return NULL;
 }

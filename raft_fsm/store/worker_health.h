@@ -60,5 +60,8 @@ const struct key_record *service_recent_failure(const struct state *state, const
  * None of them may have been awake for long enough to count as failing. */
 const struct key_record *service_recent_crashes(const struct state *state, const char *service,
                                                 uint64_t now_ms);
+/* The failure of its temporary key or of its downloads, if that has failed the release of the
+ * service's present spec and no key has worked since; or NULL. Borrowed. */
+const Brood__FailingChild *service_failed_trial(const struct state *state, const char *service);
 
 #endif

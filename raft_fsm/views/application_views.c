@@ -40,7 +40,8 @@ static Brood__Service__State consider_sleepers(const struct state *state,
                                                Brood__Service__State of_awake)
 {
     if (of_awake != SERVICE_STATE(READY)) return of_awake;
-    if (service_total_failure(state, service->name, state_steady_ms(state)) != NULL)
+    if (service_total_failure(state, service->name, state_steady_ms(state)) != NULL ||
+        service_failed_trial(state, service->name) != NULL)
         return SERVICE_STATE(DOWN);
     g_autoptr(GPtrArray) stranded = service_stranded_keys(state, service);
     return stranded->len > 0 ? SERVICE_STATE(DEGRADED) : of_awake;

@@ -390,6 +390,12 @@ class Cluster:
 
         return wait_until(f"{count} children run", running, seconds * self.slow, 0.1)
 
+    def put_untried_service(self, name, entry):
+        """Creates an on-demand service whose program does not run on a temporary key."""
+        stopped = entry | {"initial_state": "stopped"}
+        self.api("PUT", f"/v1/services/{name}?wait", stopped, (200, 201))
+        self.api("POST", "/v1/workloads?wait", {"verb": "start", "names": [name]})
+
     def wait_tried(self):
         """Waits until no release is trying its program on a temporary key."""
         wait_until(

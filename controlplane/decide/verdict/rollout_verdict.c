@@ -121,9 +121,23 @@ static bool only_lacks_nodes(const struct state *state, const struct rollout *ro
     return rollout->by_state[STEP(STARTING)] > 0 || rollout->head->unplaced != NULL;
 }
 
+/* Whether the change's temporary key has failed without failing the release. */
+static bool has_excused_trial(const struct change *change)
+{
+    g_autofree char *name = key_name(change->name, TEMPORARY_KEY);
+    EACH_REPEATED (const Brood__FailingChild, failure, change->rollout->head, failed_keys)
+        if (strcmp(failure->name, name) == 0) return true;
+    return false;
+}
+
 /* For g_free. */
 static char *explain_untried_keys(const struct state *state, const struct change *change)
 {
+    if (has_excused_trial(change))
+        return g_strdup_printf("%s was stored, but may not work: it has failed with the key '%s', "
+                               "which its key_pattern does not allow; try it with 'brood start "
+                               "%s/KEY'",
+                               change->name, TEMPORARY_KEY, change->name);
     const char *obstacle = temporary_key_obstacle(state, change);
     return g_strdup_printf("%s was stored, but has not run: none of its keys could be tried%s%s",
                            change->name, obstacle != NULL ? ", nor a temporary one, because " : "",
@@ -233,6 +247,29 @@ static void warn_of_downloads(struct evaluation *evaluation, const struct rollou
     }
 }
 
+static bool has_passed_only_without_data(const struct change *change)
+{
+    if (change->canary_state.keys_passed != 1) return false;
+    for (size_t i = 0; i < change->step_count; i++) {
+        const struct step *step = change_step(change, i);
+        if (step->state == STEP(DONE) && key_name_is_temporary(step->name)) return true;
+    }
+    return false;
+}
+
+static void warn_of_trials(struct evaluation *evaluation, const struct rollout *rollout)
+{
+    EACH_IN (const struct change, change, rollout->changes, rollout->change_count) {
+        if (!has_passed_only_without_data(change)) continue;
+        struct key_totals keys = state_key_totals(evaluation->state, change->name);
+        if (keys.asleep > 0 || (keys.awake > 0 && change->from != NULL))
+            evaluation_warn(evaluation,
+                            "%s was tried only on a key without data, so it may fail on the data "
+                            "of its real keys; try one with 'brood start %s/KEY'",
+                            change->name, change->name);
+    }
+}
+
 static void warn_of_data(struct evaluation *evaluation, const struct rollout *rollout)
 {
     g_autoptr(GPtrArray) all = rollout_release_data(evaluation->state, rollout, NULL);
@@ -280,8 +317,10 @@ void evaluate_rollout(struct evaluation *evaluation)
     if (outcome != OUTCOME(PENDING)) warn_of_kept_secrets(evaluation, last);
     if (is_visible && outcome != OUTCOME(PENDING) && !is_repeated)
         warn_of_data(evaluation, rollout);
-    if (is_visible && outcome_is_reached(outcome) && !is_repeated)
+    if (is_visible && outcome_is_reached(outcome) && !is_repeated) {
         warn_of_downloads(evaluation, rollout);
+        warn_of_trials(evaluation, rollout);
+    }
     if (is_visible && head->killed != NULL && only_warns_of_kill(head) && !is_repeated)
         evaluation_warn(evaluation, "%s did not stop in time and was killed", head->killed);
     if (is_visible && head->stop_failure != NULL && !is_repeated)

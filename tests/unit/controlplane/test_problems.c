@@ -748,7 +748,7 @@ END_TEST
 START_TEST(a_failed_save_names_its_key_until_a_save_succeeds_however_long_it_sleeps)
 {
     submit(apply_manifest("{'children':[{'name':'web','count':'on_demand','command':['1'],"
-                          "'on_demand':{'key_pattern':'a'}}]}"));
+                          "'cwd':'/${BROOD_KEY}'}]}")); /* so no temporary key is tried */
     submit(key_request("a", false));
     submit(assign(state, "web/a", "n1"));
     for (int ends = 0; ends < 2; ends++) {

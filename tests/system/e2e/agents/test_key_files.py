@@ -59,14 +59,14 @@ def deploy(cluster, service="room", own="${BROOD_NAME}", **on_demand):
         "channel": True,
         "shutdown_ms": 60000,
         "env": {"HOLD": f"{cluster.directory}/hold"},
-        "on_demand": {"key_pattern": "[^b].*"} | on_demand,  # no temporary key adds files
+        "on_demand": on_demand,
         "directories": [
             {"type": "state", "path": f"{top()}/{own}"},
             {"type": "cache", "path": top() + "/of-${BROOD_REPLICA}/pages"},
             {"type": "logs", "path": top()},
         ],
     }
-    cluster.api("PUT", f"/v1/services/{service}?wait", entry, (200, 201))
+    cluster.put_untried_service(service, entry)
 
 
 def begin(cluster):

@@ -41,7 +41,10 @@ def test_a_program_that_cannot_start_fails_each_release_with_its_output(cluster)
         assert result.returncode != 0
         assert "no module for brood-trial" in result.stdout + result.stderr
     assert_no_key(cluster)
+    assert cluster.api("GET", "/v1/services/wiki")["state"] == "down"
+    assert "its release has failed" in cluster.run("status").stdout
     assert apply(cluster, update=QUICK).returncode == 0
+    assert cluster.api("GET", "/v1/services/wiki")["state"] == "ready"
 
     assert apply(cluster, command=broken).returncode != 0
     assert cluster.api("GET", "/v1/services/wiki")["spec"]["command"][0] == "/bin/sleep"
@@ -102,9 +105,46 @@ def test_the_temporary_key_goes_with_an_aborted_or_superseded_release(cluster):
     assert_no_key(cluster)
 
 
+def test_a_working_key_clears_the_failure_of_the_temporary_one(cluster):
+    picky = ["/bin/sh", "-c", '[ "$BROOD_KEY" = ann ] && exec sleep 1000']
+    assert apply(cluster, command=picky, update={"max_failures": 1}).returncode != 0
+    assert cluster.run("start", "wiki/ann").returncode == 0
+    wait_until("all is well", lambda: not cluster.api("GET", "/v1/problems")["items"])
+
+
+def test_a_key_pattern_excuses_only_a_failure_that_may_depend_on_the_key(cluster):
+    def apply_numbered(*command):
+        return apply(cluster, command=command, on_demand={"key_pattern": "[0-9]+"}, update=QUICK)
+
+    result = apply_numbered("pyton3", "app.py")
+    assert result.returncode != 0 and "pyton3" in result.stderr, result.stderr
+
+    parses_key = "import os, time; int(os.environ['BROOD_KEY']); time.sleep(1000)"
+    stable = {"update": {"stable_ms": 60000, "max_failures": 1}}
+    numbered = {"on_demand": {"key_pattern": "[0-9]+"}, "isolation": False}
+    for _ in range(2):
+        result = apply(cluster, command=["python3", "-Sc", parses_key], **numbered, **stable)
+        assert result.returncode == 0 and "may not work" in result.stderr, result.stderr
+        assert "ValueError" in result.stderr
+        assert_no_key(cluster)
+
+    result = apply_numbered("/bin/sleep", "1000")
+    assert result.returncode == 0 and "warning" not in result.stderr, result.stderr
+    cluster.api("PUT", "/v1/services/wiki/workers/ann", status=400)
+
+
+def test_a_release_that_no_real_key_has_tried_says_so(cluster):
+    local = {"files": "local", "update": QUICK}
+    assert "without data" not in apply(cluster, **local).stderr
+    assert cluster.run("start", "wiki/ann").returncode == 0
+    assert cluster.run("stop", "wiki/ann").returncode == 0
+    result = apply(cluster, env={"VERSION": "2"}, **local)
+    assert result.returncode == 0 and "only on a key without data" in result.stderr, result.stderr
+
+
 def test_a_spec_that_no_temporary_key_could_run_is_reported_as_not_tried(cluster):
     for reason, fields in {
-        "key_pattern": {"on_demand": {"key_pattern": "[0-9]+"}},
+        "needs a program": {"command": ["${BROOD_DATA_DIR}/run"]},
         "no default": {"on_demand": {"parameters": [{"name": "plan"}]}},
         "of its own": {"cwd": "/srv/${BROOD_KEY}"},
         "no node matches": {"placement": {"require": ["zone == moon"]}},
@@ -146,7 +186,7 @@ def test_a_node_that_leaves_during_its_download_only_causes_a_warning(cluster):
     [
         {"count": 1},
         {},
-        {"on_demand": {"key_pattern": "[0-9]+"}},
+        {"cwd": "/srv/${BROOD_KEY}"},
         {"count": None, "restart": "temporary", "schedule": {"cron": "0 0 1 1 *"}},
     ],
     ids=["service", "keys", "keys_without_trial", "scheduled_job"],

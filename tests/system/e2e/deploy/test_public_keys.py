@@ -54,8 +54,7 @@ def test_routes_show_what_a_token_may_call_and_only_the_workers_that_it_asks_for
     follower = cluster.wait_leader() % 3 + 1
     caller = holder(cluster, "front", "call prefix:room")
     for name in ("room", "other"):
-        keys = {"count": "on_demand", "on_demand": {"key_pattern": "[ab]"}}  # none becomes ready
-        cluster.api("PUT", f"/v1/services/{name}?wait", EXPOSED | keys)
+        cluster.put_untried_service(name, EXPOSED | {"count": "on_demand"})  # no key becomes ready
     cluster.api("PUT", "/v1/children/room-private", EXPOSED | {"expose": None}, 201)
     first = ask(tickets=["n1", "n9"])
     (room,) = first["list"]["workloads"]
