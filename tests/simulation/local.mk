@@ -17,6 +17,7 @@ tests_simulation_simulate_SOURCES = tests/simulation/simulate.c tests/simulation
 	tests/simulation/fake_store.c tests/simulation/fake_system.c tests/simulation/fake_uv.c tests/simulation/loop.h \
 	tests/simulation/fake_witness_socket.c lib/httpd/route_message.c \
 	tests/simulation/fake_agent_links.c tests/simulation/fake_agent_links.h \
+	tests/simulation/fake_artifact_cache.c \
 	tests/simulation/fake_copy_jobs.c tests/simulation/fake_copy_jobs.h \
 	tests/simulation/version_checks.c tests/simulation/version_checks.h \
 	tests/simulation/file_checks.c tests/simulation/file_checks.h \

@@ -101,6 +101,12 @@ static void append_entry(GString *text, const char *name, const char *count)
     if (strcmp(name, SERVICE_ON_DEMAND) == 0)
         g_string_append_printf(text, ",'on_demand':{'idle_ms':3000,'wait_for_sleep_ms':%u}",
                                rollouts.releases % 3 * 2000);
+    if (strcmp(name, SERVICE_ON_DEMAND) == 0 && world_has_artifacts()) {
+        g_autofree char *version = g_strdup_printf("%u", rollouts.releases / 2);
+        bool is_damaged = rollouts.release_is_broken && rollouts.releases % 2 == 0;
+        g_string_append_printf(text, ",'artifacts':[{'text':'%s','to':'file'}]",
+                               is_damaged ? DAMAGED_ARTIFACT : version);
+    }
     if (world_has_state_paths())
         g_string_append_printf(text, ",'directories':[{'type':'state','path':'%s'}]",
                                strcmp(name, SERVICE_ON_DEMAND) == 0 ? "${BROOD_NAME}" : name);

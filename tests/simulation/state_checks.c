@@ -264,7 +264,7 @@ static bool check_kept(const struct state *state, struct kept *kept)
         else if (alarm_at_ms != 0 && child->stored->alarm_at_ms != alarm_at_ms &&
                  !is_lost(kept, version_that_set_alarm(stored)))
             world_fail("%s does not have the alarm of its version %u", kept->name, stored);
-    } else if (callers_use(kept->name) && !may_be_recreated) {
+    } else if (callers_use(kept->name) && !key_name_is_temporary(kept->name) && !may_be_recreated) {
         world_fail("%s is gone, though nobody has removed it", kept->name);
     }
     if (child != NULL) child_unref(child);

@@ -8,6 +8,7 @@ import pytest
 from tests.lib.harness import CPUS
 
 FIRST_RECOVERY_SEED = 1000000  # see run.h
+FIRST_DOWNLOAD_SEED = 600  # see world.h
 
 
 def simulate(options, first, count, jobs=1):
@@ -31,6 +32,11 @@ def test_the_first_seeds_break_no_guarantee_and_provoke_every_situation(options)
     missing = simulate(options, options.first, options.seeds, len(CPUS))
     first = FIRST_RECOVERY_SEED - 1 + options.first
     assert missing & simulate(options, first, options.seeds // 10, len(CPUS)) == set()
+
+
+@pytest.mark.background
+def test_seeds_with_downloads_break_no_guarantee(options):
+    simulate(options, FIRST_DOWNLOAD_SEED, 30, len(CPUS))
 
 
 @pytest.mark.search

@@ -301,6 +301,11 @@ bool world_has_state_paths(void)
     return world.has_state_paths;
 }
 
+bool world_has_artifacts(void)
+{
+    return world.seed % 1000 >= 600 && world.seed % 1000 < 900;
+}
+
 uint64_t world_seed(void)
 {
     return world.seed;

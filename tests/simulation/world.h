@@ -94,6 +94,10 @@ moment world_now(void);
 uint64_t world_seed(void);
 /* Whether the random workloads of this world declare state directories. */
 bool world_has_state_paths(void);
+/* Whether their on-demand service has an artifact, as it does if the seed ends in 600 to 899. No
+ * node can install one with this text. */
+bool world_has_artifacts(void);
+#define DAMAGED_ARTIFACT "damaged"
 /* The process whose event is being handled, or NULL. */
 struct process *world_current(void);
 /* Runs code as that process, which then sees its machine's clocks. */
