@@ -204,6 +204,9 @@ char *worker_trial_choose(const struct state *state, const struct change *change
     if (sleeper != NULL) return g_strdup(sleeper->name);
     /* A key without data must not outvote the real ones that have failed. */
     if (change->canary_state.keys_failed > 0 || !rollout_deploys(change->rollout)) return NULL;
+    /* Nor may it prove a release that a real one will try when it sleeps, or has waited enough. */
+    for (size_t i = 0; i < change->step_count; i++)
+        if (worker_step_awaits_sleep(state, change_step(change, i))) return NULL;
     if (temporary_key_obstacle(state, change) != NULL) return NULL;
     return key_name(change->name, TEMPORARY_KEY);
 }
