@@ -1,4 +1,5 @@
 #include "raft_fsm/rollout/temporary_key.h"
+#include "lib/base/each.h"
 #include "lib/base/hash.h"
 #include "lib/base/message.h"
 #include "lib/model/spec/parameters.h"
@@ -23,6 +24,20 @@ static bool has_program_per_key(const Brood__ChildSpec *spec)
     return spec->cwd != NULL && strstr(spec->cwd, "${BROOD_KEY}") != NULL;
 }
 
+/* Whether the program or its files depend on a parameter that has no default. */
+static bool has_program_per_parameter(const Brood__ChildSpec *spec)
+{
+    EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {
+        if (declared->default_ != NULL) continue;
+        g_autofree char *name = parameter_variable(declared);
+        g_autofree char *variable = g_strdup_printf("${%s}", name);
+        if (parameter_names_blob(spec, declared->name)) return true;
+        if (spec->n_command > 0 && strstr(spec->command[0], variable) != NULL) return true;
+        if (spec->cwd != NULL && strstr(spec->cwd, variable) != NULL) return true;
+    }
+    return false;
+}
+
 static bool has_node(const struct state *state, const Brood__ChildSpec *spec)
 {
     EACH_NODE (node, state, NULL)
@@ -33,9 +48,9 @@ static bool has_node(const struct state *state, const Brood__ChildSpec *spec)
 const char *temporary_key_obstacle(const struct state *state, const struct change *change)
 {
     message_autofree Brood__ChildSpec *spec = spec_unpack(change->to->spec);
-    if (parameters_find_missing(spec, PARAMETERS_NONE) != NULL) return "a parameter has no default";
     if (change->to->spec->has_shared) return "its keys write to a shared directory";
-    if (has_program_per_key(spec)) return "each key needs a program or directory of its own";
+    if (has_program_per_key(spec) || has_program_per_parameter(spec))
+        return "each key needs a program or directory of its own";
     return has_node(state, spec) ? NULL : "no node matches it";
 }
 
@@ -46,7 +61,25 @@ bool temporary_key_may_be_to_blame(const struct child_record *worker)
         worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
-    return !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY);
+    return parameters_find_missing(spec, PARAMETERS_NONE) != NULL ||
+           !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY);
+}
+
+/* An empty value would be more dangerous: in a path, it would name the parent directory. */
+static void create_with_parameters(struct state *state, const struct step *step)
+{
+    message_autofree Brood__ChildSpec *spec = spec_unpack(step->change->to->spec);
+    g_autoptr(GPtrArray) values = g_ptr_array_new_with_free_func(message_free);
+    EACH_REPEATED (const Brood__KeyParameter, declared, spec_on_demand(spec), parameters) {
+        if (declared->default_ != NULL) continue;
+        Brood__StringEntry *value = message_new(&brood__string_entry__descriptor);
+        value->key = g_strdup(declared->name);
+        value->value = g_strdup(TEMPORARY_KEY);
+        g_ptr_array_add(values, value);
+    }
+    struct child_origin origin = {
+        .parameters = {(Brood__StringEntry **)values->pdata, values->len}};
+    child_create(state, step->name, step->change->to, &origin);
 }
 
 void temporary_key_start(struct state *state, struct step *step)
@@ -57,7 +90,7 @@ void temporary_key_start(struct state *state, struct step *step)
     struct fault fault;
     if (!check_supervisor_capacity(state, &room, &fault)) return;
     if (!check_cluster_capacity(state, 1, "", &fault)) return;
-    child_create(state, step->name, change->to, &(struct child_origin){0});
+    create_with_parameters(state, step);
     step->counts = true;
 }
 

@@ -134,10 +134,11 @@ static bool has_excused_trial(const struct change *change)
 static char *explain_untried_keys(const struct state *state, const struct change *change)
 {
     if (has_excused_trial(change))
-        return g_strdup_printf("%s was stored, but may not work: it has failed with the key '%s', "
-                               "which its key_pattern does not allow; try it with 'brood start "
-                               "%s/KEY'",
-                               change->name, TEMPORARY_KEY, change->name);
+        return g_strdup_printf(
+            "%s was stored, but may not work: it has failed with the key '%s', "
+            "which is not a real key with real parameters; try it with 'brood start "
+            "%s/KEY'",
+            change->name, TEMPORARY_KEY, change->name);
     const char *obstacle = temporary_key_obstacle(state, change);
     return g_strdup_printf("%s was stored, but has not run: none of its keys could be tried%s%s",
                            change->name, obstacle != NULL ? ", nor a temporary one, because " : "",

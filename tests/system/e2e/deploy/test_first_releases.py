@@ -133,6 +133,17 @@ def test_a_key_pattern_excuses_only_a_failure_that_may_depend_on_the_key(cluster
     cluster.api("PUT", "/v1/services/wiki/workers/ann", status=400)
 
 
+def test_a_required_parameter_excuses_only_a_failure_that_may_depend_on_it(cluster):
+    required = {"on_demand": {"parameters": [{"name": "size"}]}, "update": {"max_failures": 1}}
+    result = apply(cluster, command=["pyton3", "app.py"], **required)
+    assert result.returncode != 0 and "pyton3" in result.stderr, result.stderr
+
+    result = apply(cluster, command=["/bin/sleep", "${BROOD_PARAM_SIZE}"], **required)
+    assert result.returncode == 0 and "may not work" in result.stderr, result.stderr
+    assert "invalid time interval" in result.stderr
+    assert_no_key(cluster)
+
+
 def test_a_release_that_no_real_key_has_tried_says_so(cluster):
     local = {"files": "local", "update": QUICK}
     assert "without data" not in apply(cluster, **local).stderr
@@ -145,7 +156,10 @@ def test_a_release_that_no_real_key_has_tried_says_so(cluster):
 def test_a_spec_that_no_temporary_key_could_run_is_reported_as_not_tried(cluster):
     for reason, fields in {
         "needs a program": {"command": ["${BROOD_DATA_DIR}/run"]},
-        "no default": {"on_demand": {"parameters": [{"name": "plan"}]}},
+        "a program or directory": {
+            "on_demand": {"parameters": [{"name": "plan"}]},
+            "command": ["/srv/${BROOD_PARAM_PLAN}"],
+        },
         "of its own": {"cwd": "/srv/${BROOD_KEY}"},
         "no node matches": {"placement": {"require": ["zone == moon"]}},
     }.items():
