@@ -224,6 +224,7 @@ static void evaluate(struct state *state, struct step *step)
     const struct child_record *child = subject_of(state, step);
     if (step_is_of_worker(step) && worker_step_is_futile(state, step, child)) {
         worker_step_excuse(state, step);
+        child = subject_of(state, step); /* the temporary key is erased by now */
         /* Nothing else would stop it, once its node has returned and has the artifacts. */
         if (child != NULL && child->prefetch != NULL) stop_outgoing(state, step, NULL);
         return;
@@ -659,6 +660,7 @@ static void end_stranded(struct state *state, struct rollout *rollout)
         step->was_stranded = true;
     }
     const Brood__Rollout *head = rollout->head;
+    if (head->n_failing == 0) return; /* they were keys, and have been excused */
     const Brood__FailingChild *last = head->failing[head->n_failing - 1];
     g_autofree char *reason = g_strdup_printf(
         "all other children are done, but '%s' cannot run at present (%s); it starts with its new "

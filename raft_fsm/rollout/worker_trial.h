@@ -42,7 +42,8 @@ bool worker_step_begin(struct state *state, struct step *step);
  * is gone or cannot reach its node. */
 bool worker_step_is_futile(const struct state *state, const struct step *step,
                            const struct child_record *worker);
-/* Ends a step without a verdict on the release. */
+/* Ends a step without a verdict on the release. The temporary key's record is invalid afterwards.
+ */
 void worker_step_excuse(struct state *state, struct step *step);
 /* Counts the failure of a step, and leaves the verdict to the next review. Takes `failure`. */
 void worker_step_fail(struct state *state, struct step *step, Brood__FailingChild *failure);

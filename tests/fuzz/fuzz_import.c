@@ -5,6 +5,7 @@
 #include "lib/model/json/yaml.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/manifest_reader.h"
+#include "lib/model/spec/artifact.h"
 #include "tests/fuzz/fuzz.h"
 #include <glob.h>
 #include <string.h>
@@ -39,6 +40,17 @@ static char *read_link(const char *path G_GNUC_UNUSED)
     return NULL;
 }
 
+/* Adds the least that the command line would take from an image. */
+static void resolve_image(cJSON *child)
+{
+    cJSON *image = json_member(child, "image");
+    if (image == NULL) return;
+    g_autofree char *sum = g_strnfill(SHA256_DIGITS, '0');
+    cJSON_AddStringToObject(image, "blob", sum);
+    cJSON_DeleteItemFromObjectCaseSensitive(image, "args");
+    if (json_member(child, "command") == NULL) cJSON_AddStringToObject(child, "command", "true");
+}
+
 static void check_results(struct import *import)
 {
     const char *yaml = import_yaml(import);
@@ -48,7 +60,10 @@ static void check_results(struct import *import)
     g_autoptr(GArray) diagnostics = diagnostics_new();
     reader_convert(documents->child, &reader_manifest, diagnostics);
     g_assert(diagnostics->len == 0);
+    reader_convert(json, &reader_manifest, diagnostics); /* for the short form of an image */
     g_assert(cJSON_Compare(documents->child, json, true));
+    JSON_EACH (child, json_member(json, "children"))
+        resolve_image(child);
     struct manifest manifest;
     struct fault fault;
     if (!manifest_from_json(json, &manifest, &fault)) g_error("%s: %s", fault.field, fault.detail);

@@ -285,8 +285,8 @@ static bool decode_repeated(const ProtobufCFieldDescriptor *field, const cJSON *
         g_auto(GStrv) words = command_text_parse(array->valuestring);
         if (words == NULL)
             return json_path_refuse(path, fault, "the command is empty, or a quote is not closed");
-        array = list =
-            cJSON_CreateStringArray((const char *const *)words, (int)g_strv_length(words));
+        list = cJSON_CreateStringArray((const char *const *)words, (int)g_strv_length(words));
+        array = list;
     }
     if (!cJSON_IsArray(array)) return refuse_kind(path, fault, "an array", array);
     size_t capacity = (size_t)cJSON_GetArraySize(array);

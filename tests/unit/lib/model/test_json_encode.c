@@ -47,7 +47,7 @@ START_TEST(every_default_of_a_filled_spec_shows)
         "'stop_delay_ms':0,'time_limit_ms':null,'retries':null,'keep_runs':10,"
         "'schedule':null,'on_demand':null,'may_call':[],'stop_before':[],'api':null,"
         "'expose':null,'isolation':null,'may_run_twice':false,'user_of':null,'local_"
-        "ports':[],'files':null,'saves':null}");
+        "ports':[],'image':null,'files':null,'saves':null}");
     brood__child_spec__free_unpacked(spec, NULL);
 }
 END_TEST
