@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
 #include "lib/model/human.h"
+#include "lib/model/machine.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/child/lifecycle.h"
 #include "raft_fsm/child/stop_plan.h"
@@ -232,9 +233,22 @@ static bool must_undo_move(const struct state *state, const struct child_record 
     return fit_allows(&fit, node);
 }
 
+/* It was placed before the node had reported its condition, and would wait there for ever. */
+static bool must_leave_broken_node(const struct state *state, const struct child_record *child)
+{
+    if (child->rare->restore_error == NULL || child->failure != FAILURE(DATA_MISSING)) return false;
+    if (child->node == NULL || child_stop_has_begun(child)) return false;
+    return machine_is_broken(state_node(state, child->node)->condition) &&
+           child_fits_healthy_node(state, state_child(state, child->name));
+}
+
 void copy_review_move(struct state *state, struct child_record *next)
 {
-    if (!must_undo_move(state, next)) return;
+    if (!must_undo_move(state, next)) {
+        if (must_leave_broken_node(state, next))
+            child_order_stop(state, next, "its node cannot prepare its files");
+        return;
+    }
     const char *node = next->assigned->former_copy_on;
     g_autofree char *text =
         g_strdup_printf("it returns to its files on '%s', after a failure on '%s': %s", node,
@@ -245,12 +259,14 @@ void copy_review_move(struct state *state, struct child_record *next)
     child_order_stop(state, next, text);
 }
 
-void copies_return_to_node(struct state *state, const char *node)
+void copies_review_moves(struct state *state, const char *node)
 {
-    if (state_find_leaving_copy(state, node, true) == NULL) return;
+    const struct node_record *record = state_node(state, node);
+    bool is_broken = record != NULL && machine_is_broken(record->condition);
+    if (!is_broken && state_find_leaving_copy(state, node, true) == NULL) return;
     g_autoptr(GPtrArray) children = children_collect(walk_unconverged(state, NULL));
     EACH_POINTER (const struct child_record, child, children) {
-        if (!must_undo_move(state, child)) continue;
+        if (!must_undo_move(state, child) && !must_leave_broken_node(state, child)) continue;
         struct child_record *next = child_copy(child);
         copy_review_move(state, next);
         child_store(state, next, "move");

@@ -19,8 +19,8 @@ void copy_begin_assignment(struct state *state, struct child_record *next);
 /* After a recovery, that assignment is of a process that was started in the lost history. */
 void copy_adopt_assignment(struct state *state, struct child_record *next,
                            const Brood__LiveChild *live);
-/* Stops the child if its restore fails, and its former copy is of more use. Call this after
- * copy_apply_status. */
+/* Stops the child if its restore fails, and its former copy is of more use or its node is broken.
+ * Call this after copy_apply_status. */
 void copy_review_move(struct state *state, struct child_record *next);
 /* Whether the status says something new about the files of the assigned child. */
 bool copy_has_changes(const struct child_record *child, const Brood__ChildStatus *status);
@@ -36,9 +36,9 @@ void copy_end_assignment(struct state *state, struct child_record *next,
 void child_revoke_copy(struct child_record *next);
 /* It is being removed, and gives up its files. They are deleted unless they have been kept. */
 void copy_disown(struct state *state, struct child_record *next);
-/* Undoes the moves away from the node that wait for a failing restore, if it can now take those
- * children. Cost: O(unconverged children). */
-void copies_return_to_node(struct state *state, const char *node);
+/* Call it when a node has changed: applies copy_review_move to the children whose restores fail.
+ * Cost: O(unconverged children). */
+void copies_review_moves(struct state *state, const char *node);
 /* Releases the children with saved files from a node that has been removed. Sleepers are released
  * when they are read. Cost: O(children). */
 void copies_abandon_node(struct state *state, const char *node);

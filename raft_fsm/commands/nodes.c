@@ -301,7 +301,7 @@ void apply_register_node(struct state *state, const Brood__RegisterNode *command
     result->registered = registration_response(state, command);
     if (trusts_past)
         era_record_kills(state, command->name, command->registration, result->registered);
-    copies_return_to_node(state, command->name);
+    copies_review_moves(state, command->name);
 }
 
 /* ----------------------------------------------------------------- changes */
@@ -542,7 +542,7 @@ void apply_node_change(struct state *state, const Brood__NodeChange *command,
         break;
     default: node_patch(state, command, next); break;
     }
-    copies_return_to_node(state, command->name);
+    copies_review_moves(state, command->name);
     node_unref(result->node);
     result->node = node_ref(state_node(state, command->name));
 }

@@ -562,6 +562,24 @@ START_TEST(a_move_that_cannot_restore_is_undone_once_the_former_node_is_availabl
 }
 END_TEST
 
+/* The node reports its condition after the failure (_i == 0) or before it. */
+START_TEST(a_key_whose_files_a_broken_node_cannot_prepare_starts_on_another)
+{
+    save(KEY);
+    complete(KEY);
+    DO(key_request("a", false));
+    DO(assign(state, KEY, "n1"));
+    if (_i == 0) fail_restore();
+    ck_assert(!state_child(state, KEY)->want_down);
+    DO(node_condition("n1", BROOD__MACHINE__CONDITION__READ_ONLY));
+    if (_i == 1) fail_restore();
+    ck_assert(state_child(state, KEY)->want_down);
+    end_restore();
+    ck_assert_ptr_null(bound_node(KEY));
+    start_on(KEY, "n2");
+}
+END_TEST
+
 /* The new node has only been assigned (_i == 0), has started (1), or has saved unannounced (2). */
 START_TEST(the_former_copy_outlasts_a_lost_node_that_has_not_used_the_files)
 {
@@ -974,6 +992,8 @@ Suite *suite_files(void)
     tcase_add_test(tests, a_failing_save_binds_a_running_key_and_asks_its_node_for_a_save);
     tcase_add_loop_test(
         tests, a_move_that_cannot_restore_is_undone_once_the_former_node_is_available, 0, 4);
+    tcase_add_loop_test(tests, a_key_whose_files_a_broken_node_cannot_prepare_starts_on_another, 0,
+                        2);
     tcase_add_loop_test(tests, the_former_copy_outlasts_a_lost_node_that_has_not_used_the_files, 0,
                         3);
     tcase_add_test(tests, a_drained_node_saves_a_version_that_is_lost_during_the_move);
