@@ -191,7 +191,8 @@ static bool try_child(struct search *search, const struct child_record *child, s
     struct mover mover = {fit_open(search->state, child, child), .only_fit = only_fit};
     mover.fit.children += following.children;
     mover.fit.memory_bytes += following.memory_bytes;
-    if (mover.fit.rules != NULL) mover.strategy = mover.fit.rules->placement->strategy;
+    if (mover.fit.rules != NULL && mover.fit.rules->placement != NULL)
+        mover.strategy = mover.fit.rules->placement->strategy;
     if (child->spec->service != NULL && mover.strategy == BROOD__PLACEMENT__STRATEGY__SPREAD)
         mover.spread = spreads_get(search->spreads, search->state, child->spec->service);
     if (mover.spread != NULL) spread_add(mover.spread, from->load.node, -1);

@@ -30,7 +30,7 @@ struct fit {
     const struct state *state;
     const struct child_record *stored; /* what it occupies now counts as free */
     const struct child_record *child;  /* as it would be placed */
-    Brood__ChildSpec *rules;           /* its spec; NULL if that has no placement rules */
+    Brood__ChildSpec *rules;           /* its spec; NULL unless that is `constrained` */
     GHashTable *apart;                 /* see state_apart_nodes; NULL without apart_from */
     struct claims_survey claims;
     const char *halted_by; /* the rollout that keeps it off other nodes, or NULL */

@@ -50,7 +50,7 @@ struct spec {
     uint8_t partition;            /* Brood__PartitionPolicy: see spec_partition */
     uint8_t level;                /* see SPEC_LEVEL */
     bool hands_off : 1;           /* see spec_hands_off */
-    bool constrained : 1;         /* it has placement rules */
+    bool constrained : 1;         /* it has placement rules or an image */
     bool apart : 1;               /* placement.apart_from is not empty */
     bool channel : 1;
     bool exposed : 1; /* it has `expose` */

@@ -8,6 +8,8 @@
 
 #define VARIABLE "${BROOD_ARTIFACTS}"
 #define TARGET_SIZE 255
+#define ARCHITECTURE_SIZE 32
+#define DIGEST_PREFIX "sha256:"
 #define FOLDER_DIGITS 40 /* short enough for paths, long enough to prevent collisions */
 
 bool sha256_is_valid(const char *text)
@@ -148,10 +150,31 @@ static bool check_target(Brood__Artifact *const *artifacts, size_t index,
     return true;
 }
 
+static bool is_architecture(const char *text)
+{
+    size_t size = strspn(text, G_CSET_a_2_z G_CSET_DIGITS "_");
+    return size > 0 && size <= ARCHITECTURE_SIZE && text[size] == '\0';
+}
+
+static bool check_image(const Brood__Image *image, struct json_path at, struct fault *fault)
+{
+    if (image->blob == NULL)
+        return json_path_refuse_key(&at, "blob", fault,
+                                    "'image' requires the checksum of an uploaded archive in "
+                                    "'blob'; only 'brood apply' resolves a reference");
+    if (!check_sum(image->blob, json_path_key(&at, "blob"), fault)) return false;
+    if (image->digest != NULL && !(g_str_has_prefix(image->digest, DIGEST_PREFIX) &&
+                                   sha256_is_valid(image->digest + strlen(DIGEST_PREFIX))))
+        return json_path_refuse_key(
+            &at, "digest", fault, "'digest' must be '" DIGEST_PREFIX "' and 64 hexadecimal digits");
+    if (image->architecture == NULL || is_architecture(image->architecture)) return true;
+    return json_path_refuse_key(&at, "architecture", fault,
+                                "'architecture' must be a name such as 'amd64' or 'arm64'");
+}
+
 bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault)
 {
-    struct json_path image = json_path_key(at, "image");
-    if (spec->image != NULL && !check_sum(spec->image->blob, json_path_key(&image, "blob"), fault))
+    if (spec->image != NULL && !check_image(spec->image, json_path_key(at, "image"), fault))
         return false;
     struct json_path list = json_path_key(at, "artifacts");
     for (size_t i = 0; i < spec->n_artifacts; i++) {

@@ -17,7 +17,7 @@ bool sha256_is_valid(const char *text);
 /* The same with a fault that names `field`. */
 bool sha256_check(const char *text, const char *field, struct fault *fault);
 
-/* Validates `artifacts` and `image.blob` of the spec at `at`. */
+/* Validates `artifacts`, and what identifies the `image`, of the spec at `at`. */
 bool artifacts_check(const Brood__ChildSpec *spec, const struct json_path *at, struct fault *fault);
 /* Whether the spec has artifacts, and `path` is ${BROOD_ARTIFACTS} or below it. */
 bool artifacts_hold_path(const Brood__ChildSpec *spec, const char *path);

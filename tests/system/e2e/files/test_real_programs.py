@@ -25,7 +25,8 @@ from tests.lib.programs import UNREACHABLE, Program, connect, send_request
 from tests.lib.s3 import Rclone
 
 # $0 is a directory for the copies. The rename shows that one is complete.
-KEEP_A_COPY = """copy=$0/$BROOD_FENCE; rm -rf "$copy.new"
+KEEP_A_COPY = """test "$BROOD_KEY" = brood-trial && exec "$@"
+    copy=$0/$BROOD_FENCE; rm -rf "$copy.new"
     cp -r "$BROOD_DATA_DIR/." "$copy.new" && mv -T "$copy.new" "$copy" && exec "$@" """
 
 # $0 is a file for the acknowledged commits. Like `kill -9`, a freeze can leave git's locks behind.

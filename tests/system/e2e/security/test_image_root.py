@@ -285,6 +285,8 @@ def test_a_spec_that_cannot_run_safely_is_refused(cluster):
     cases = [
         ({"isolation": False}, "/isolation"),
         ({"user": "nobody"}, "/user"),
+        ({"image": "registry.example/app"}, "/image/blob"),
+        ({"image": image | {"digest": "latest"}}, "/image/digest"),
         ({"hooks": {"stop": [hook]}}, "/hooks/stop/0/privileges"),
         ({"process": {"privileges": "root"}}, "/process/privileges"),
         ({"process": {"ambient_capabilities": ["CAP_SYS_CHROOT"]}}, "/process/ambient_cap"),
@@ -319,6 +321,8 @@ def test_an_image_runs_only_on_a_node_that_can_isolate_it(cluster):
         # As in a container, this agent's directory is on an overlay itself.
         start("n2", "unshare", "--mount", "sh", "-ec", ON_OVERLAY, cluster.agent_directory("n2"))
         deploy(cluster, "app", image, count=3)
+        assert [child["node"] for child in cluster.children()] == ["n2"] * 3
+        run(cluster, "cluster", "api", "POST", "/v1/rebalance?wait")
         assert [child["node"] for child in cluster.children()] == ["n2"] * 3
     finally:
         for agent in agents:

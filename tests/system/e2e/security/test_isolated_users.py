@@ -246,7 +246,7 @@ def test_a_secured_agent_that_cannot_isolate_starts_no_unprotected_key(cluster):
         wait_until("the node is ready", lambda: cluster.node("n1")["state"] == "ready")
         fields = {"isolation": None, "expose": True}
         assert "cannot start on 'n1'" in plan_warnings(cluster, **fields)
-        deploy(cluster, "room", **fields)
+        assert "CAP_SYS_ADMIN" in deploy(cluster, "room", status=409, **fields)["detail"]
         assert "CAP_SYS_ADMIN" in cluster.api("PUT", ANN, status=503, timeout=70)["detail"]
     finally:
         agent.stop()
