@@ -50,7 +50,7 @@ BODIES = [
     ("no command", {"name": "x"}, "/command", "invalid", None),
     ("an empty command", with_fields(command=[]), "/command", "invalid", None),
     ("an empty program", with_fields(command=[""]), "/command/0", "invalid", None),
-    ("a command that is a string", with_fields(command="/bin/true"), "/command", "invalid", None),
+    ("a command with an open quote", with_fields(command="echo 'a"), "/command", "invalid", None),
     (
         "an argument that is a list",
         with_fields(command=["/bin/true", [5]]),

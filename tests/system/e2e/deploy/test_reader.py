@@ -11,10 +11,7 @@ YAML = {"Content-Type": "application/yaml"}
 
 # What new users wrote. Each error: its line, a part of its text, and the edit that it suggests.
 ATTEMPTS = [
-    [
-        (2, 'write ["python3"', "python3 -m http.server 8001", "[python3, -m, http.server, 8001]"),
-        (3, "'permanent'", "always", "permanent"),
-    ],
+    [(3, "'permanent'", "always", "permanent")],
     [
         (2, "'count'", "replicas", "count"),
         (4, "'env'", "environment", "env"),
