@@ -393,8 +393,9 @@ class Cluster:
     def put_untried_service(self, name, entry):
         """Creates an on-demand service whose program does not run on a temporary key."""
         stopped = entry | {"initial_state": "stopped"}
-        self.api("PUT", f"/v1/services/{name}?wait", stopped, (200, 201))
+        response = self.api("PUT", f"/v1/services/{name}?wait", stopped, (200, 201))
         self.api("POST", "/v1/workloads?wait", {"verb": "start", "names": [name]})
+        return response
 
     def wait_tried(self):
         """Waits until no release is trying its program on a temporary key."""

@@ -24,7 +24,7 @@ class Client:
         self.cluster, self.api, self.dice = cluster, cluster.api, dice
         self.saver, self.acts = new_saver(cluster), collections.Counter()
         spec = {"count": "on_demand", "channel": True, "command": ["/bin/false"]}
-        self.api("PUT", "/v1/services/room?wait", spec, (200, 201))
+        cluster.put_untried_service("room", spec)
 
     def delete_sometimes(self, path):
         if self.dice.random() < 0.5:

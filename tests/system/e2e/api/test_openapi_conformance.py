@@ -113,6 +113,7 @@ def furnish(api, cluster):
     api("applyManifest", 200, service_manifest("1"), **RUNNING)
     room = {"command": SPEAKER, "channel": True, "count": "on_demand"}
     api("putService", 200, room, name="room")
+    cluster.wait_tried()
     api("putWorkerState", 200)
     api("putWorkerState", 200, key="hall")
     api("putChildFiles", 201, archive({"page": b"hello"}), **NO_SOURCE)

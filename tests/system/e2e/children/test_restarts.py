@@ -385,6 +385,7 @@ def test_a_child_sees_its_own_environment_and_nothing_else(cluster):
     strange = {key for key in variables if not key.startswith("BROOD_")} - {
         "PATH",
         "LANG",
+        "PYTHONUNBUFFERED",
         "HOME",
         "USER",
         "LOGNAME",

@@ -36,8 +36,11 @@ def deploy(cluster, version="1", status=200, **fields):
         "env": {"V": version},
         "handoff_timeout_ms": 30000,
     }
+    may_never_be_ready = bool(fields.keys() & {"command", "ready"})
+    if may_never_be_ready and status == 200 and cluster.get("/v1/services/room").status == 404:
+        return cluster.put_untried_service("room", entry | fields)
     response = cluster.api("PUT", "/v1/services/room", entry | fields, status)
-    if not fields.keys() & {"command", "ready"}:  # with those, it may never become ready
+    if not may_never_be_ready:
         cluster.wait_tried()
     return response
 
