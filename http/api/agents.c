@@ -346,21 +346,28 @@ static void refuse_states(Brood__Report *report)
     }
 }
 
-/* Returns false after responding with a problem. */
-static bool check_required(struct request *request, const Brood__AgentReport *report)
+/* Both return false after responding with a problem. */
+static bool check_download(struct request *request, const Brood__DownloadResult *result,
+                           size_t position)
+{
+    const char *key = result->workload == NULL ? "workload" : !result->has_index ? "index" : NULL;
+    g_autofree char *field = g_strdup_printf("/downloads/%zu/%s", position, key ?: "error");
+    if (key != NULL)
+        return response_problem(request, FAULT_INVALID, field, "'%s' is required", key);
+    if (result->error == NULL || strlen(result->error) <= LIMIT_TEXT_BYTES) return true;
+    return response_problem(request, FAULT_INVALID, field, "'error' must have at most %d bytes",
+                            LIMIT_TEXT_BYTES);
+}
+
+static bool check_items(struct request *request, const Brood__AgentReport *report)
 {
     for (size_t i = 0; i < report->n_states; i++) {
         if (report->states[i]->name != NULL) continue;
         g_autofree char *field = g_strdup_printf("/states/%zu/name", i);
         return response_problem(request, FAULT_INVALID, field, "'name' is required");
     }
-    for (size_t i = 0; i < report->n_downloads; i++) {
-        const Brood__DownloadResult *result = report->downloads[i];
-        if (result->workload != NULL && result->has_index) continue;
-        const char *key = result->workload == NULL ? "workload" : "index";
-        g_autofree char *field = g_strdup_printf("/downloads/%zu/%s", i, key);
-        return response_problem(request, FAULT_INVALID, field, "'%s' is required", key);
-    }
+    for (size_t i = 0; i < report->n_downloads; i++)
+        if (!check_download(request, report->downloads[i], i)) return false;
     return true;
 }
 
@@ -382,7 +389,7 @@ void agents_report(struct request *request)
                          "a report must not list more than %d downloads", LIMIT_REPORT_CHILDREN);
     } else if (!report.report->has_session) {
         response_problem(request, FAULT_INVALID, "/session", "'session' is required");
-    } else if (check_required(request, report.report)) {
+    } else if (check_items(request, report.report)) {
         report.node = (char *)request->arguments[0];
         if (http_thread_status(request->thread)->disk.level != DISK_ENOUGH) refuse_states(&report);
         request_write(request, COMMAND(REPORT, .report = &report), report_done);
