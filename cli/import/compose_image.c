@@ -91,12 +91,12 @@ static void report_mount(struct draft *child, struct mount mount)
 {
     if (mount.kind == MOUNT_TMPFS) report_tmpfs(child, "volumes", mount.target);
     else if (mount.kind == MOUNT_BIND)
-        draft_lose(child, LOSS_LOST, "volumes",
-                   "the host's files are not mounted at %s. If that is the image's only volume, or "
-                   "you name it in image.data_path, it begins empty and stays on its node; "
-                   "otherwise it is "
-                   "read-only. To ship files, use 'source', which puts them at /app",
-                   mount.target);
+        draft_lose(
+            child, LOSS_LOST, "volumes",
+            "the host's files are not mounted at %s. If that is the image's only volume, or "
+            "you name it in image.data_path, it begins empty and stays on its node; "
+            "otherwise it is read-only. To ship files, use 'source', which puts them at /app",
+            mount.target);
     else
         draft_lose(child, LOSS_LOST, "volumes",
                    "%s is read-only, because a child has one volume; let the program keep these "

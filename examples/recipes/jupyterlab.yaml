@@ -20,6 +20,5 @@ env:
   PATH: /app/bin:/usr/local/bin:/usr/bin:/bin
   SHELL: /bin/bash                   # for its terminals
   JUPYTER_RUNTIME_DIR: /tmp/jupyter  # these files describe processes, and must not outlive them
-ready: {timeout: 3m}  # a start takes seconds of processor time, and much longer on a busy node
 saves: {durable_responses: true, exclude: [.cache, .npm]}
 on_demand: {idle: 30m}  # sleep ends the kernels

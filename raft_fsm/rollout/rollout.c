@@ -110,7 +110,7 @@ static void step_fail(struct state *state, struct step *step, const struct child
                       : step->state == STEP(WAITING) && head->unplaced != NULL)
         MESSAGE_SET(failing, unplaced, true);
     if (blames_worker && !failing->unplaced && child->prefetch == NULL &&
-        (!child_is_temporary_key(child) || temporary_key_may_be_to_blame(child))) {
+        (!child_is_temporary_key(child) || temporary_key_may_be_to_blame(state, child))) {
         worker_step_fail(state, step, failing);
         return;
     }

@@ -11,6 +11,7 @@
 #include "raft_fsm/store/downloads.h"
 #include "raft_fsm/store/records.h"
 #include "raft_fsm/store/step_index.h"
+#include "raft_fsm/store/worker_health.h"
 
 /* It has nothing to save, and the release waits for its end. */
 #define STOP_WITHIN_MS 1000
@@ -54,15 +55,17 @@ const char *temporary_key_obstacle(const struct state *state, const struct chang
     return has_node(state, spec) ? NULL : "no node matches it";
 }
 
-bool temporary_key_may_be_to_blame(const struct child_record *worker)
+bool temporary_key_may_be_to_blame(const struct state *state, const struct child_record *worker)
 {
     if (worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_COMMAND ||
         worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_USER ||
         worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
-    return parameters_find_missing(spec, PARAMETERS_NONE) != NULL ||
-           !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY);
+    if (parameters_find_missing(spec, PARAMETERS_NONE) != NULL) return true;
+    /* Few programs parse their key, so a new one is more likely to be broken. */
+    return !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY) &&
+           service_has_working_key(state, worker->spec->service, 0);
 }
 
 /* An empty value would be more dangerous: in a path, it would name the parent directory. */

@@ -112,7 +112,7 @@ def test_a_working_key_clears_the_failure_of_the_temporary_one(cluster):
     wait_until("all is well", lambda: not cluster.api("GET", "/v1/problems")["items"])
 
 
-def test_a_key_pattern_excuses_only_a_failure_that_may_depend_on_the_key(cluster):
+def test_a_key_pattern_excuses_a_failure_only_once_a_real_key_has_worked(cluster):
     def apply_numbered(*command):
         return apply(cluster, command=command, on_demand={"key_pattern": "[0-9]+"}, update=QUICK)
 
@@ -121,15 +121,20 @@ def test_a_key_pattern_excuses_only_a_failure_that_may_depend_on_the_key(cluster
 
     parses_key = "import os, time; int(os.environ['BROOD_KEY']); time.sleep(1000)"
     stable = {"update": {"stable_ms": 60000, "max_failures": 1}}
-    numbered = {"on_demand": {"key_pattern": "[0-9]+"}, "isolation": False}
+    numbered = {"on_demand": {"key_pattern": "[0-9]+"}, "isolation": False, "files": "local"}
+    picky = {"command": ["python3", "-Sc", parses_key], **numbered}
     for _ in range(2):
-        result = apply(cluster, command=["python3", "-Sc", parses_key], **numbered, **stable)
-        assert result.returncode == 0 and "may not work" in result.stderr, result.stderr
-        assert "ValueError" in result.stderr
+        result = apply(cluster, **picky, **stable)
+        assert result.returncode != 0 and "ValueError" in result.stdout + result.stderr
         assert_no_key(cluster)
 
-    result = apply_numbered("/bin/sleep", "1000")
-    assert result.returncode == 0 and "warning" not in result.stderr, result.stderr
+    assert cluster.run("start", "wiki/7").returncode == 0
+    result = apply(cluster, **picky, update=QUICK)
+    assert result.returncode == 0, result.stderr
+    assert cluster.run("stop", "wiki/7").returncode == 0
+    result = apply(cluster, **picky, **stable, env={"VERSION": "2"})
+    assert result.returncode == 0 and "may not work" in result.stderr, result.stderr
+    assert "ValueError" in result.stderr
     cluster.api("PUT", "/v1/services/wiki/workers/ann", status=400)
 
 
