@@ -20,8 +20,10 @@ def limit_to_one_core(cluster):
 
 
 def children(cluster, service):
+    """Without the temporary key, on which the release may still be trying the program."""
     listed = cluster.api("GET", "/v1/children")["items"]
-    return [child for child in listed if child["name"].startswith(f"{service}/")]
+    of_keys = [child for child in listed if not child["name"].endswith("/brood-trial")]
+    return [child for child in of_keys if child["name"].startswith(f"{service}/")]
 
 
 def count_processes(cluster, service):
