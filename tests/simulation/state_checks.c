@@ -1,6 +1,7 @@
 #include "tests/simulation/state_checks.h"
 #include "lib/model/saved_files.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/records.h"
 #include "raft_fsm/store/rollouts.h"
 #include "tests/simulation/callers.h"
 #include "tests/simulation/coverage.h"
@@ -80,6 +81,16 @@ static unsigned parse_version(const char *text)
 
 /* ---- trials */
 
+/* A rollback withdraws nothing from a workload that already had the release's spec before. */
+static bool is_withdrawn(const struct state *state, uint64_t number, const char *workload)
+{
+    const struct rollout *rollout = state_rollout(state, number);
+    if (rollout == NULL || rollout_rollback(state, rollout) == NULL) return false;
+    const struct change *change = rollout_find_change(rollout, workload);
+    return change == NULL || change->from == NULL || change->tries_secrets ||
+           !spec_equal(change->from->spec, change_spec(change));
+}
+
 /* A child that has ended its assignment on trial must not keep the state of a release that is
  * rolled back, unless an operator has replaced that state, or the store has lost the checkpoint. */
 static void check_return(const struct state *state, const char *name, struct trial_start *start)
@@ -93,8 +104,7 @@ static void check_return(const struct state *state, const char *name, struct tri
         return;
     }
     if (saved_files_find_content(child->files, start->files.content_id).lost) return;
-    const struct rollout *rollout = state_rollout(state, start->rollout);
-    if (was_waiting && rollout != NULL && rollout_rollback(state, rollout) != NULL &&
+    if (was_waiting && is_withdrawn(state, start->rollout, child_workload_name(child)) &&
         saved_files_current(child->files).origin == ORIGIN(SAVE) &&
         parse_version(stored_state_text(child->stored)) != start->version)
         world_fail("%s keeps the state of a release that has served nobody", name);
