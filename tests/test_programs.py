@@ -22,6 +22,8 @@ ONLY_COMPUTES = (
 
 def marks_of(program):
     marks = [pytest.mark.basic] * program.startswith(("tests/unit/", "tests/simulation/"))
+    if program.endswith("/test_raft_fsm"):  # the longest, which therefore starts first
+        marks.append(pytest.mark.timeout(3600))
     if re.search(ONLY_COMPUTES, program):
         return [*marks, pytest.mark.background]
     return marks

@@ -3,6 +3,8 @@
 #include "lib/model/json/json.h"
 #include <string.h>
 
+#define COMPARED_BYTES_PER_COMMAND (16 * 1024)
+
 struct state *state;
 uint64_t current;
 
@@ -13,21 +15,33 @@ static void expect_same(GByteArray *a, GByteArray *b)
     g_byte_array_unref(b);
 }
 
-enum fault_code ask(Brood__Command *command)
+static enum fault_code apply_and_follow(Brood__Command *command)
 {
-    struct snapshot *held = snapshot_take(state);
-    GByteArray *before = snapshot_serialise(held);
-    g_autoptr(GError) error = NULL;
-    struct state *successor = snapshot_restore(before->data, before->len, &error);
-    ck_assert_msg(successor != NULL, "%s", error != NULL ? error->message : "");
-    enum fault_code code = apply_code(successor, message_copy(&command->base));
     struct apply_result result = apply(state, command);
     if (result.rollout != 0) current = result.rollout;
     const struct rollout *rollout = state_rollout(state, current);
     if (rollout != NULL && rollout_rollback(state, rollout) != NULL) current = rollout->successor;
+    enum fault_code code = result.fault.code;
+    apply_result_clear(&result);
+    return code;
+}
+
+enum fault_code ask(Brood__Command *command)
+{
+    static uint64_t compared_index, next_index;
+    uint64_t index = state_index(state);
+    if (compared_index < index && index < next_index) return apply_and_follow(command);
+    struct snapshot *held = snapshot_take(state);
+    GByteArray *before = snapshot_serialise(held);
+    compared_index = index;
+    next_index = index + before->len / COMPARED_BYTES_PER_COMMAND;
+    g_autoptr(GError) error = NULL;
+    struct state *successor = snapshot_restore(before->data, before->len, &error);
+    ck_assert_msg(successor != NULL, "%s", error != NULL ? error->message : "");
+    enum fault_code code = apply_code(successor, message_copy(&command->base));
+    ck_assert_int_eq(apply_and_follow(command), code);
     expect_same(bytes_of(state), bytes_of(successor));
     expect_same(before, snapshot_serialise(held));
-    apply_result_clear(&result);
     snapshot_free(held);
     state_free(successor);
     return code;

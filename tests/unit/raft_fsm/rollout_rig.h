@@ -1,6 +1,7 @@
 /* rollout_rig.h — a state with the service "web" on the node "n1", and the parts of leader and
  * agent. A second state applies the same commands, and is restored from a snapshot before each: it
- * is the leader that has just taken over, and must not differ. */
+ * is the leader that has just taken over, and must not differ. A large state is compared less
+ * often, or a test would take a time that is quadratic in its commands. */
 #ifndef BROOD_TESTS_UNIT_RAFT_FSM_ROLLOUT_RIG_H
 #define BROOD_TESTS_UNIT_RAFT_FSM_ROLLOUT_RIG_H
 
