@@ -62,10 +62,10 @@ bool temporary_key_may_be_to_blame(const struct state *state, const struct child
         worker->failure == BROOD__CHILD_STATUS__FAILURE__BAD_ARTIFACT)
         return false;
     message_autofree Brood__ChildSpec *spec = spec_unpack(worker->spec);
-    if (parameters_find_missing(spec, PARAMETERS_NONE) != NULL) return true;
-    /* Few programs parse their key, so a new one is more likely to be broken. */
-    return !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY) &&
-           service_has_working_key(state, worker->spec->service, 0);
+    bool is_unlike_real_keys = parameters_find_missing(spec, PARAMETERS_NONE) != NULL ||
+                               !pattern_matches(spec_on_demand(spec)->key_pattern, TEMPORARY_KEY);
+    /* A program that has never worked is more likely to be broken than to refuse this key. */
+    return is_unlike_real_keys && service_has_working_key(state, worker->spec->service, 0);
 }
 
 /* An empty value would be more dangerous: in a path, it would name the parent directory. */

@@ -10,8 +10,8 @@
 
 /* Why the change's target cannot be tried on it, as a static clause; or NULL. */
 const char *temporary_key_obstacle(const struct state *state, const struct change *change);
-/* Whether its failure may be due to the values of the required parameters, or to its name, if the
- * service's key_pattern does not allow that and a real key has worked. */
+/* Whether its failure may be due to its name, which the service's key_pattern does not allow, or to
+ * the values of the required parameters. That is never assumed before a real key has worked. */
 bool temporary_key_may_be_to_blame(const struct state *state, const struct child_record *worker);
 /* Creates it for a step that begins, unless there is no room for another child. */
 void temporary_key_start(struct state *state, struct step *step);

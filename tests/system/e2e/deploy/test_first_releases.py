@@ -138,15 +138,23 @@ def test_a_key_pattern_excuses_a_failure_only_once_a_real_key_has_worked(cluster
     cluster.api("PUT", "/v1/services/wiki/workers/ann", status=400)
 
 
-def test_a_required_parameter_excuses_only_a_failure_that_may_depend_on_it(cluster):
+def test_a_required_parameter_excuses_a_failure_only_once_a_real_key_has_worked(cluster):
     required = {"on_demand": {"parameters": [{"name": "size"}]}, "update": {"max_failures": 1}}
     result = apply(cluster, command=["pyton3", "app.py"], **required)
     assert result.returncode != 0 and "pyton3" in result.stderr, result.stderr
 
-    result = apply(cluster, command=["/bin/sleep", "${BROOD_PARAM_SIZE}"], **required)
+    picky = required | {"command": ["/bin/sleep", "${BROOD_PARAM_SIZE}"], "files": "local"}
+    result = apply(cluster, **picky)
+    assert result.returncode != 0 and "invalid time interval" in result.stdout + result.stderr
+    assert_no_key(cluster)
+
+    cluster.api("PUT", "/v1/services/wiki/workers/ann", {"parameters": {"size": "1000"}})
+    result = apply(cluster, **picky)
+    assert result.returncode == 0, result.stderr
+    assert cluster.run("stop", "wiki/ann").returncode == 0
+    result = apply(cluster, **picky, env={"VERSION": "2"})
     assert result.returncode == 0 and "may not work" in result.stderr, result.stderr
     assert "invalid time interval" in result.stderr
-    assert_no_key(cluster)
 
 
 def test_a_release_that_no_real_key_has_tried_says_so(cluster):
