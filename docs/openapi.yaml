@@ -2033,7 +2033,7 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/workers:
+  /v1/services/{name}/keys:
     get:
       operationId: listWorkers
       tags: ["services"]
@@ -2061,7 +2061,7 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/workers/{key}:
+  /v1/services/{name}/keys/{key}:
     get:
       operationId: getWorker
       tags: ["services"]
@@ -2150,7 +2150,7 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/workers/{key}/state:
+  /v1/services/{name}/keys/{key}/state:
     get:
       operationId: getWorkerState
       tags: ["services"]
@@ -2235,7 +2235,7 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "412": {"$ref": "#/components/responses/Precondition"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/workers/{key}/messages:
+  /v1/services/{name}/keys/{key}/messages:
     post:
       operationId: sendWorkerMessage
       tags: ["services"]
@@ -2264,7 +2264,7 @@ paths:
         "409": {"$ref": "#/components/responses/Conflict"}
         "413": {"$ref": "#/components/responses/TooLarge"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/services/{name}/workers/{key}/call:
+  /v1/services/{name}/keys/{key}/call:
     post:
       operationId: callWorker
       tags: ["services"]

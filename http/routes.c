@@ -13,7 +13,7 @@
 #define GROUP "/v1/groups/{group}"
 #define NAME "/v1/names/{name}"
 #define SERVICE "/v1/services/{name}"
-#define WORKER SERVICE "/workers/{key}"
+#define WORKER SERVICE "/keys/{key}"
 #define SUPERVISOR "/v1/supervisors/{name}"
 
 #define WAIT "wait", "timeout_ms"
@@ -136,7 +136,7 @@ static const struct route rows[] = {
           .parameters = {WAIT, "purge", "abort_release", "force"}),
     ROUTE(POST, SERVICE "/scale", DEPLOY, CHILD, services_scale, WAITS(DEPLOYED)),
 
-    ROUTE(GET, SERVICE "/workers", READ, CHILD, keys_list, .interest = service_interest,
+    ROUTE(GET, SERVICE "/keys", READ, CHILD, keys_list, .interest = service_interest,
           .parameters = {"removed", PAGES}),
     ROUTE(GET, WORKER, READ, CHILD, keys_get, .interest = service_interest),
     ROUTE(PUT, WORKER, VISIT, CHILD, workers_put, .wakes_worker = true, .servers_too = true,

@@ -307,7 +307,7 @@ static void send_wake(struct destination *worker)
     struct wake *wake = &worker->wake;
     g_autofree char *key = g_uri_escape_string(worker->key, NULL, FALSE);
     g_autoptr(GString) path = g_string_new(NULL);
-    g_string_printf(path, "/v1/services/%s/workers/%s?async&visitor", worker->workload, key);
+    g_string_printf(path, "/v1/services/%s/keys/%s?async&visitor", worker->workload, key);
     if (wake->since != 0) g_string_append_printf(path, "&since=%" PRIu64, wake->since);
     struct call_request request = {.method = "PUT",
                                    .server = endpoints_current(routes->options.endpoints),

@@ -11,7 +11,7 @@ const page_size = 25;
 const band_max = 300; // squares for the keys of one kind
 const poll_ms = 2000; // a write to a state has no event
 
-const listPath = (service) => `${servicePath(service)}/workers`;
+const listPath = (service) => `${servicePath(service)}/keys`;
 export const keyPath = (service, key) => `${listPath(service)}/${encodeURIComponent(key)}`;
 
 // ---- the grid

@@ -1,4 +1,4 @@
-/* child files: the versions of a child's or key's saved files. */
+/* files: the versions of a child's or key's saved files. */
 #include "cli/command.h"
 #include "cli/commands/workers.h"
 #include "cli/download_file.h"
@@ -116,7 +116,7 @@ static int run_list(const struct invocation *call)
 }
 
 const struct command files_list_command = {
-    .name = "child files ls",
+    .name = "files ls",
     .summary = "List the versions of a child's or key's files and stored state",
     .usage = "NAME [OPTION...]",
     .description = "Lists the versions, newest first. The notes say which one a release began\n"
@@ -179,7 +179,7 @@ static int run_get(const struct invocation *call)
 }
 
 const struct command files_get_command = {
-    .name = "child files get",
+    .name = "files get",
     .summary = "Download the files and stored state of a child or key",
     .usage = "NAME FILE [OPTION...]",
     .description =
@@ -187,8 +187,8 @@ const struct command files_get_command = {
         "child saves first, so the archive has its latest writes. FILE is replaced only\n"
         "once the archive is complete. If FILE is -, it goes to standard output.\n"
         "The stored state and the alarm are the entry .brood-state.json.\n\n"
-        "  brood child files get wiki/alice alice.tar.zst\n"
-        "  brood child files get wiki/alice - --version 12 | tar -t --zstd",
+        "  brood files get wiki/alice alice.tar.zst\n"
+        "  brood files get wiki/alice - --version 12 | tar -t --zstd",
     .arguments = {2, 2},
     .options = {version_options},
     .run = run_get,
@@ -255,8 +255,7 @@ static int replace(struct api *api, const char *name, const struct source *sourc
         printf("%s: files stored as version %" PRIu64 "\n", name,
                child->files->versions[0]->number);
     if (output_is_for_people() && child->files != NULL && child->files->n_versions > 1)
-        printf("To undo this: brood child files restore %s --undo %" PRIu64 "\n", name,
-               response.index);
+        printf("To undo this: brood files restore %s --undo %" PRIu64 "\n", name, response.index);
     if (!wait_options.no_wait && g_strcmp0(child->desired, "stopped") != 0) {
         fflush(stdout);
         api_learn_servers(api);
@@ -294,7 +293,7 @@ static int run_put(const struct invocation *call)
 }
 
 const struct command files_put_command = {
-    .name = "child files put",
+    .name = "files put",
     .summary = "Give a child or key the files and stored state of an archive",
     .usage = "NAME FILE [OPTION...]",
     .description =
@@ -303,7 +302,7 @@ const struct command files_put_command = {
         "The entry .brood-state.json becomes the stored state and the alarm. An archive\n"
         "without it leaves the child with neither.\n\n"
         "  tar -czf site.tar.gz -C site .\n"
-        "  brood child files put wiki/bob site.tar.gz\n\n" REPLACE_HELP,
+        "  brood files put wiki/bob site.tar.gz\n\n" REPLACE_HELP,
     .arguments = {2, 2},
     .options = {target_options, write_options},
     .run = run_put,
@@ -381,17 +380,17 @@ static int run_copy(const struct invocation *call)
 }
 
 const struct command files_copy_command = {
-    .name = "child files cp",
+    .name = "files cp",
     .summary = "Copy the files and stored state of a child or key to another",
     .usage = "SOURCE NAME [OPTION...]",
     .description =
         "Makes the files, the stored state and the alarm of SOURCE the newest version of\n"
         "NAME. A key that does not exist is created asleep. It also gets the parameters\n"
         "of SOURCE that its service has.\n\n"
-        "  brood child files cp wiki/alice wiki/alice-draft\n\n"
+        "  brood files cp wiki/alice wiki/alice-draft\n\n"
         "With two on-demand services, copies all keys, and wakes none. SOURCE may have\n"
         "been removed, so this is how a service is renamed:\n\n"
-        "  brood child files cp wiki handbook\n\n" REPLACE_HELP,
+        "  brood files cp wiki handbook\n\n" REPLACE_HELP,
     .arguments = {2, 2},
     .options = {version_options, target_options, write_options},
     .run = run_copy,

@@ -353,7 +353,7 @@ static char *find_on_demand(struct api *api, const char *text, bool *is_removed)
     message_autofree Brood__Selection *meaning =
         api_fetch(api, "/v1/resolve?about={}", text, &brood__selection__descriptor, &response);
     if (response.status == 404 && name_is_valid(text)) {
-        *is_removed = api_read(api, "/v1/services/{}/workers?removed&limit=1", text, &response);
+        *is_removed = api_read(api, "/v1/services/{}/keys?removed&limit=1", text, &response);
         return *is_removed ? g_strdup(text) : NULL;
     }
     if (meaning == NULL || meaning->kind != BROOD__SELECTION__KIND__SERVICE) return NULL;

@@ -1,4 +1,4 @@
-/* child files restore: returns a child, or all keys of a service, to an earlier version. */
+/* files restore: returns a child, or all keys of a service, to an earlier version. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
@@ -164,8 +164,7 @@ static int run_restore(const struct invocation *call)
     /* The response to a resent request does not have it. */
     if (plan->has_version && !restore->has_version) MESSAGE_SET(restore, version, plan->version);
     if (output_is_for_people() && plan->restored + plan->waiting > 0)
-        printf("To undo this: brood child files restore %s --undo %" PRIu64 "\n", name,
-               restore->id);
+        printf("To undo this: brood files restore %s --undo %" PRIu64 "\n", name, restore->id);
     fflush(stdout);
     if (!wait_options.no_wait) exit_code = await_restore(call->api, name, &restore);
     g_autofree char *json = json_encode_text(&restore->base, NULL);
@@ -174,7 +173,7 @@ static int run_restore(const struct invocation *call)
 }
 
 const struct command files_restore_command = {
-    .name = "child files restore",
+    .name = "files restore",
     .summary = "Return a child, a key or all keys of a service to an earlier version",
     .usage = "NAME [VERSION] [OPTION...]",
     .description =
@@ -182,10 +181,10 @@ const struct command files_restore_command = {
         "is an on-demand service, the servers do that for all its keys, and wake none.\n"
         "A running process is stopped, saves, and is started again. What is replaced is\n"
         "kept for at least a day. Calls and messages that were sent are not taken back.\n\n"
-        "  brood child files restore wiki/alice 12\n"
-        "  brood child files restore wiki --to 2026-01-31T12:00:00Z --dry-run\n"
-        "  brood child files restore wiki --before-release 7\n"
-        "  brood child files restore wiki --undo 5120",
+        "  brood files restore wiki/alice 12\n"
+        "  brood files restore wiki --to 2026-01-31T12:00:00Z --dry-run\n"
+        "  brood files restore wiki --before-release 7\n"
+        "  brood files restore wiki --undo 5120",
     .arguments = {1, 2},
     .options = {restore_options},
     .run = run_restore,

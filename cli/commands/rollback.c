@@ -110,9 +110,8 @@ static int bring_back_key(struct api *api, const char *name)
 {
     if (options.to != NOT_GIVEN || options.only != NULL || options.if_plan != NULL ||
         options.discard_state || pace_is_given())
-        return command_fail(EXIT_USAGE,
-                            "the removal of a key is undone without such options; for "
-                            "its earlier versions, see 'brood child files restore --help'");
+        return command_fail(EXIT_USAGE, "the removal of a key is undone without such options; for "
+                                        "its earlier versions, see 'brood files restore --help'");
     g_autofree char *worker = NULL;
     int exit_code = workers_path(name, &worker);
     if (exit_code != EXIT_DONE) return exit_code;
@@ -129,7 +128,7 @@ static int bring_back_key(struct api *api, const char *name)
     if (g_str_equal(step->action, "create"))
         return show_outcome(name, response.body, "brought back");
     if (output_is_for_people())
-        printf("%s: it has been created anew since; to return to that data: brood child files "
+        printf("%s: it has been created anew since; to return to that data: brood files "
                "restore %s --undo %" PRIu64 "\n",
                name, advice_word(name).text, response.index);
     if (wait_options.no_wait) return show_outcome(name, response.body, "is being brought back");

@@ -1,4 +1,4 @@
-/* child state: the stored state of a child or of a key. */
+/* state: the stored state of a child or of a key. */
 #include "cli/command.h"
 #include "cli/output/show.h"
 #include "cli/resource.h"
@@ -39,7 +39,7 @@ static int run_show(const struct invocation *call)
 }
 
 const struct command state_show_command = {
-    .name = "child state show",
+    .name = "state show",
     .summary = "Print the stored state of a child or key",
     .usage = "NAME [OPTION...]",
     .description = "Prints the stored state as JSON. A sleeping worker is not woken.",
@@ -76,12 +76,12 @@ static int run_set(const struct invocation *call)
 }
 
 const struct command state_set_command = {
-    .name = "child state set",
+    .name = "state set",
     .summary = "Replace the stored state of a child or key",
     .usage = "NAME JSON [OPTION...]",
     .description = "Replaces the stored state, and restarts a running process with it. A key that\n"
                    "does not exist is created. If JSON is -, it is read from standard input.\n\n"
-                   "  brood child state set room/lobby - < state.json",
+                   "  brood state set room/lobby - < state.json",
     .arguments = {2, 2},
     .options = {write_options},
     .run = run_set,
@@ -93,7 +93,7 @@ static int run_remove(const struct invocation *call)
 }
 
 const struct command state_remove_command = {
-    .name = "child state rm",
+    .name = "state rm",
     .summary = "Delete the stored state of a child or key",
     .usage = "NAME [OPTION...]",
     .description =

@@ -12,7 +12,7 @@ int workers_path(const char *name, char **path)
     struct fault fault;
     if (!child_name_check(name, "", &fault)) return command_fail(EXIT_USAGE, "%s", fault.detail);
     g_autofree char *service = key_name_service(name);
-    g_autofree char *prefix = api_path("/v1/services/", service, "/workers/");
+    g_autofree char *prefix = api_path("/v1/services/", service, "/keys/");
     *path = api_path(prefix, key_name_key(name), "");
     return EXIT_DONE;
 }
@@ -58,7 +58,7 @@ static const struct columns columns = {
 /* Prints each page as it arrives, because a service can have a million keys. */
 int workers_list(struct api *api, const char *service)
 {
-    g_autofree char *path = api_path("/v1/services/", service, "/workers");
+    g_autofree char *path = api_path("/v1/services/", service, "/keys");
     g_auto(api_response) page = {0};
     const char *cursor = NULL;
     do {

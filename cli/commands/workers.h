@@ -6,7 +6,7 @@
 
 #include "cli/api.h"
 
-/* Sets `*path` to "/v1/services/SERVICE/workers/KEY" for the name SERVICE/KEY, for g_free. */
+/* Sets `*path` to "/v1/services/SERVICE/keys/KEY" for the name SERVICE/KEY, for g_free. */
 int workers_path(const char *name, char **path);
 /* Converts the values of --param to a JSON object, for cJSON_Delete. NULL if one is malformed, or
  * if one of `names` is not of the form SERVICE/KEY. Both arrays end with NULL. */

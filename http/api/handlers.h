@@ -33,7 +33,7 @@ route_handler workers_put, workers_delete, workers_message;
 void workers_deliver(struct request *request, const char *service, const char *key);
 /* keys.c */
 route_handler keys_list, keys_get;
-/* Returns the worker of /v1/services/{name}/workers/{key}, awake or asleep, for child_unref.
+/* Returns the worker of /v1/services/{name}/keys/{key}, awake or asleep, for child_unref.
  * Returns NULL with a fault if there is none, or if the caller lacks the route's right for its
  * service. The caller holds the read lock. */
 struct child_record *keys_find(const struct request *request, const struct state *state,

@@ -1,4 +1,4 @@
-/* workers.c — /v1/services/{name}/workers/{key}: wake, call and delete a worker by its key. */
+/* workers.c — /v1/services/{name}/keys/{key}: wake, call and delete a worker by its key. */
 #include "http/agents/agent_links.h"
 #include "http/agents/call_retry.h"
 #include "http/api/handlers.h"
@@ -153,7 +153,7 @@ static void forward_wake(struct waking *waking, bool undelivered)
 {
     g_autofree char *key = g_uri_escape_string(key_name_key(waking->name), NULL, false);
     g_autofree char *target =
-        g_strconcat("/v1/services/", waking->service, "/workers/", key, "?async&visitor",
+        g_strconcat("/v1/services/", waking->service, "/keys/", key, "?async&visitor",
                     undelivered ? "&undelivered" : "", NULL);
     forward_side_write(waking->request, target, on_wake_forwarded);
 }

@@ -123,7 +123,7 @@ static const struct {
     {"/v1/{kind}/{name}/status", "GET /v1/status?about=NAME"},
     {"/v1/{kind}/{name}/releases", "GET /v1/applications/NAME/releases"},
     {"/v1/{kind}/{name}/rollback", "POST /v1/applications/NAME/rollback"},
-    {"/v1/services/{name}/keys", "GET /v1/services/NAME/workers"},
+    {"/v1/services/{name}/keys", "GET /v1/services/NAME/keys"},
     {"/v1/services/{name}/start", ON_WORKLOADS},
     {"/v1/services/{name}/stop", ON_WORKLOADS},
     {"/v1/services/{name}/restart", ON_WORKLOADS},

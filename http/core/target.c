@@ -21,7 +21,7 @@ static bool decode(char *text, bool plus_is_space)
 static bool may_have_slash(const struct target *target)
 {
     static const char *const collections[] = {"children", "names", "services", "members", "data",
-                                              "workers",  "files", "rollouts", NULL};
+                                              "keys",     "files", "rollouts", NULL};
     return target->segment_count > 0 &&
            g_strv_contains(collections, target->segments[target->segment_count - 1]);
 }

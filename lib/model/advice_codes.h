@@ -41,7 +41,7 @@ ROW(REBIND_WITHOUT_CHANGES,
 ROW(ABANDON_BUCKET,
     "if one is a bucket that is gone for good, select the other with --abandon-data")
 ROW(ABANDON_DATA, "to give that up, confirm with --abandon-data ('abandon_data' in the API)")
-ROW(RESTORE_VERSION, "to use that version, run 'brood child files restore {1} {2}'")
+ROW(RESTORE_VERSION, "to use that version, run 'brood files restore {1} {2}'")
 ROW(LIST_DATA, "'brood node data ls {1}' lists them")
 ROW(GIVE_UP_REPLICA, "run 'brood node rm {1} --abandon-data' to give up this replica")
 ROW(UNCORDON, "run 'brood node uncordon {1}' to start it there")
@@ -65,7 +65,7 @@ ROW(REMOVE_SOME, "remove some of them with 'brood rm' first")
 ROW(PURGE, "'brood rm --purge' removes a workload permanently")
 ROW(PURGE_KEY, "'brood rm --purge {1}' erases it permanently")
 ROW(BRING_BACK_KEY, "brood rollback {1}")
-ROW(LIST_VERSIONS, "'brood child files ls {1}' lists its earlier versions")
+ROW(LIST_VERSIONS, "'brood files ls {1}' lists its earlier versions")
 ROW(LIST_RELEASES, "'brood history {1}' lists the stored releases")
 ROW(CHOOSE_RELEASE, "choose one from 'brood history {1}', and specify it with --to")
 ROW(ROLL_BACK_LATER_CHANGE, "roll the later change back first, or name the release to return to "
@@ -74,9 +74,8 @@ ROW(ROLL_BACK_FURTHER, "to go further back, choose a release from 'brood history
 ROW(ROLL_BACK_REST, "run 'brood rollback {1}' to roll back the rest, or choose a release from "
                     "'brood history {2}' with --to")
 ROW(ROLL_BACK_OTHERS, "select the other workloads with --only")
-ROW(UNDO_RESTORE, "to undo that, run 'brood child files restore {1} --undo {2}'")
-ROW(RESTORE_BEFORE_RELEASE,
-    "to discard it, run 'brood child files restore {1} --before-release {2}'")
+ROW(UNDO_RESTORE, "to undo that, run 'brood files restore {1} --undo {2}'")
+ROW(RESTORE_BEFORE_RELEASE, "to discard it, run 'brood files restore {1} --before-release {2}'")
 ROW(DISCARD_ALL_STATES, "to do that, run 'brood rollback {1} --discard-state'")
 
 /* Nodes and servers. */

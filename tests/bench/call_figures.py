@@ -14,7 +14,7 @@ from tests.bench.bench import HERE, group, process_cpu_ms, report, request_json
 from tests.lib.harness import free_port, kill_all, wait_until
 
 LOADS = ((1, 1, 1), (3, 32, 1), (3, 32, 32))  # brood's servers, callers, keys
-CALL_PATH = "/v1/services/counter/workers/k%d/call"
+CALL_PATH = "/v1/services/counter/keys/k%d/call"
 
 
 @contextlib.contextmanager

@@ -76,12 +76,12 @@ class Rig:
         return self.cluster.api(method, path, body, status, server=self.leader)
 
     def upload(self, name, database):
-        self.brood("child", "files", "put", name, self.place / f"{database}.tar.zst")
+        self.brood("files", "put", name, self.place / f"{database}.tar.zst")
 
     @contextlib.contextmanager
     def caller(self, name):
         """Yields a function that calls a counter, on a connection whose handshake is over."""
-        path = "/v1/services/%s/workers/%s/call" % tuple(name.split("/"))
+        path = "/v1/services/%s/keys/%s/call" % tuple(name.split("/"))
         with contextlib.closing(connect(self.cluster.address(self.leader))) as connection:
             connection.connect()
 
@@ -248,7 +248,7 @@ def measure_idle(rig, files, count):
     """Each key has written one file. Returns the share of a core that the nodes use together."""
     command = ["sh", "-c", 'echo text >"$BROOD_DATA_DIR/file"; exec sleep 100000']
     rig.apply(files, command, files=files, on_demand={"idle_ms": 0, "max_running": count})
-    workers = [rig.api("PUT", f"/v1/services/{files}/workers/k{i}") for i in range(count)]
+    workers = [rig.api("PUT", f"/v1/services/{files}/keys/k{i}") for i in range(count)]
     for number in range(count * (files == "saved")):
         wait_until("the file is saved", lambda: rig.newest_version(f"saved/k{number}"))
     time.sleep(IDLE_S + 3)  # a file is read until it is older than its timestamps' precision

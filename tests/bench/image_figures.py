@@ -42,7 +42,7 @@ def push(bench, cluster, program, *trees):
 
 
 def call(cluster, service, key):
-    return cluster.api("POST", f"/v1/services/{service}/workers/{key}/call", {}, timeout=120)
+    return cluster.api("POST", f"/v1/services/{service}/keys/{key}/call", {}, timeout=120)
 
 
 def wake_ms(cluster, service):

@@ -57,7 +57,7 @@ def instruction_figures(bench):
     try:
         server.start()
         create_store(server, 1)
-        states = [(f"/v1/services/store/workers/k{i % 100}/state", [i] * 30) for i in numbers]
+        states = [(f"/v1/services/store/keys/k{i % 100}/state", [i] * 30) for i in numbers]
         server.measure("state_put", "PUT", states)
         specs = [spec(1000 + i % 100, i) for i in numbers]
         server.measure("put", "PUT", [(f"/v1/children/{each['name']}", each) for each in specs])

@@ -75,7 +75,7 @@ def wake_cost_ms(cluster, count):
     leader = cluster.wait_leader()
     before = sum(map(process_cpu_ms, server_pids(cluster)))
     for number in random.sample(range(1, count + 1), WAKES):
-        cluster.api("POST", f"{ROOM}/workers/user-{number}/call", {}, server=leader)
+        cluster.api("POST", f"{ROOM}/keys/user-{number}/call", {}, server=leader)
     wait_asleep(cluster, count)
     return (sum(map(process_cpu_ms, server_pids(cluster))) - before) / WAKES
 
@@ -164,7 +164,7 @@ def key_figures(bench):
 def list_keys(cluster):
     count, query = 0, ""
     while query is not None:
-        page = cluster.api("GET", f"{ROOM}/workers?limit=1000{query}")
+        page = cluster.api("GET", f"{ROOM}/keys?limit=1000{query}")
         count += len(page["items"])
         query = page["next_cursor"] and f"&cursor={page['next_cursor']}"
     assert count == RESTORED_KEYS, count
@@ -188,7 +188,7 @@ def restore_figures(bench):
         cluster.api("PUT", f"/v1/children/room%2Fuser-{number}/files?replace", packed.getvalue())
 
     def restore(*arguments):
-        run(cluster, "child", "files", "restore", "room", *arguments)
+        run(cluster, "files", "restore", "room", *arguments)
         done = cluster.api("GET", ROOM)["restore"]
         assert done["restored"] == RESTORED_KEYS, done
 

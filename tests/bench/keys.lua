@@ -4,7 +4,7 @@ local first, last = tonumber(os.getenv("FIRST")), tonumber(os.getenv("LAST"))
 local count, template = 0
 function init()
   local headers = { ["Content-Type"] = "application/json" }
-  template = wrk.format("PUT", "/v1/services/room/workers/user-%d/state", headers, '{"total":1234}')
+  template = wrk.format("PUT", "/v1/services/room/keys/user-%d/state", headers, '{"total":1234}')
 end
 function request()
   count = count + 1

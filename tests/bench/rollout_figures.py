@@ -160,7 +160,7 @@ def measure_keys(cluster, count):
     def visit(first):
         connection = connections[first]
         for key in range(first, count, VISITORS):
-            response = send_request(connection, "PUT", f"/v1/services/room/workers/k{key}")
+            response = send_request(connection, "PUT", f"/v1/services/room/keys/k{key}")
             assert response.status in (200, 201), response
 
     def wake():

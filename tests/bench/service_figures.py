@@ -105,7 +105,7 @@ def wait_service(cluster, name, field, count):
 def measure_wake(cluster, worker):
     """Alternates between the two, so that both meet the same load."""
     puts, calls = [], []
-    call = ("POST", "/v1/services/room/workers/key/call", {})
+    call = ("POST", "/v1/services/room/keys/key/call", {})
     cluster.apply([worker | {"name": "room", "count": "on_demand", "on_demand": {"idle_ms": 100}}])
     cluster.api(*call)
     for number in range(30):

@@ -6,7 +6,7 @@ local function value() return '"' .. ("%06d"):format(count):rep(25) .. '"' end
 function init()
   math.randomseed(os.time())
   local headers = { ["Content-Type"] = "application/json", Authorization = wrk.headers.Authorization }
-  head = wrk.format("PUT", "/v1/services/store/workers/k%05d/state", headers, value()):sub(1, -#value() - 1)
+  head = wrk.format("PUT", "/v1/services/store/keys/k%05d/state", headers, value()):sub(1, -#value() - 1)
 end
 function request()
   count = (count + 1) % 1e6

@@ -65,13 +65,13 @@ def burst_figures(bench):
 
 
 def call(cluster, server, key, body):
-    path = f"/v1/services/relay/workers/{key}/call?timeout_ms=60000"
+    path = f"/v1/services/relay/keys/{key}/call?timeout_ms=60000"
     return cluster.api("POST", path, body, server=server, timeout=90)
 
 
 def commit_index(cluster):
     """That of a write, because the metric can lag by more than a short series takes."""
-    response = cluster.request("PUT", "/v1/services/relay/workers/marker/state", {})
+    response = cluster.request("PUT", "/v1/services/relay/keys/marker/state", {})
     return int(response.headers["X-Brood-Index"])
 
 
@@ -81,7 +81,7 @@ def measure_series(cluster, server):
         call(cluster, server, key, b"null")
     first_index = commit_index(cluster)
     call(cluster, server, "first", b'"series"')
-    state = "/v1/services/relay/workers/last/state"
+    state = "/v1/services/relay/keys/last/state"
     wait_until("all have arrived", lambda: cluster.api("GET", state) == {"count": SERIES}, 120)
     report(
         "raft_entries_per_message_2_keys", (commit_index(cluster) - first_index) / SERIES, "entries"

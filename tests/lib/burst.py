@@ -40,7 +40,7 @@ def call_new_keys(clients, service, count):
 
     def work(client):
         for number in iter(keys.get, None):
-            path = f"/v1/services/{service}/workers/k{number}/call?timeout_ms=60000"
+            path = f"/v1/services/{service}/keys/k{number}/call?timeout_ms=60000"
             response = send_request(client, "POST", path, b"1")
             assert response.status == 200, response.text
 

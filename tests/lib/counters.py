@@ -104,7 +104,7 @@ class Counters:
         return contextlib.closing(connect(self.cluster.address(server), 2 * seconds))
 
     def _send(self, connection, key, body, seconds, headers=None):
-        path = f"/v1/services/{SERVICE}/workers/{key}/call?timeout_ms={seconds * 1000}"
+        path = f"/v1/services/{SERVICE}/keys/{key}/call?timeout_ms={seconds * 1000}"
         try:
             response = send_request(connection, "POST", path, body, headers)
         except UNREACHABLE as error:

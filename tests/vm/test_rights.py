@@ -143,7 +143,7 @@ def test_a_default_child_obtains_no_credential(cluster):
 @pytest.mark.timeout(900)
 def test_two_keys_with_their_own_users_cannot_reach_each_others_data(cluster):
     def run(key, command):
-        path = f"/v1/services/notes/workers/{key}/call?timeout_ms=120000"
+        path = f"/v1/services/notes/keys/{key}/call?timeout_ms=120000"
         return cluster.api("POST", path, json.dumps(command), timeout=150)
 
     cluster.deploy(

@@ -30,7 +30,7 @@ QUERIES = {
 }
 # Directs a request to an object that supports it.
 SUBJECTS = {
-    r"api(?=/workers)": "room",
+    r"api(?=/keys)": "room",
     r"web(?=/(trigger|pause|resume))": "job0",
     r"(?<=POST /v1/children/)web(?=/runs)": "once",
     r"(?<=PUT /v1/children/)web$": "another",
@@ -59,14 +59,14 @@ def populate(cluster, replicas):
         [real | {"name": "room", "count": "on_demand"}, real | {"name": "few", "count": 5}],
         application="rooms",
     )
-    cluster.api("POST", "/v1/services/room/workers/lobby/call?timeout_ms=30000", b"1")
+    cluster.api("POST", "/v1/services/room/keys/lobby/call?timeout_ms=30000", b"1")
     cluster.api("POST", "/v1/names/web/call", b"1")
     shop = [simulated | {"name": "api", "count": 990, "groups": ["front"]}]
     return {
         **dict.fromkeys(["children", "names", "members", "data"], "web"),
         "rollouts": cluster.apply(shop, application="shop")["rollout"],
         "services": "api",
-        "workers": "lobby",
+        "keys": "lobby",
         "applications": "shop",
         "releases": "1",
         "supervisors": "shop",

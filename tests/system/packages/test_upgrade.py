@@ -99,7 +99,7 @@ class Caller:
         """Returns the response, or None if the server is unavailable."""
         self.attempts += 1
         address = self.api.address(1 + self.attempts % len(self.api.machines))
-        path = f"/v1/services/counter/workers/{self.key}/call"
+        path = f"/v1/services/counter/keys/{self.key}/call"
         headers = {"Idempotency-Key": f"add-{total}"}
         with contextlib.closing(connect(address)) as connection:
             try:

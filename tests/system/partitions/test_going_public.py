@@ -151,7 +151,7 @@ def test_each_user_logs_in_and_reaches_only_their_own_instance(cluster, front, p
                     assert "belongs to another user" in browser.text("body")
     assert len(packets) > 100000
     assert not re.search(rb"HTTP/1\.|Notes of|--notes", packets)
-    keys = [each["key"] for each in cluster.api("GET", "/v1/services/notes/workers")["items"]]
+    keys = [each["key"] for each in cluster.api("GET", "/v1/services/notes/keys")["items"]]
     assert keys == ["alice", "bob"]
 
 

@@ -43,7 +43,7 @@ def from_user(uid, command):
 
 
 def keys(cluster):
-    return {each["key"] for each in cluster.api("GET", "/v1/services/notes/workers")["items"]}
+    return {each["key"] for each in cluster.api("GET", "/v1/services/notes/keys")["items"]}
 
 
 def test_only_root_and_those_with_the_right_use_the_proxy_of_their_machine(cluster):
@@ -125,23 +125,23 @@ def test_the_token_of_a_proxy_covers_only_what_is_exposed(cluster):
     deploy(cluster, on_demand={"auto_create": False, "parameters": [{"name": "a", "default": "b"}]})
     apply(cluster, "hidden", count="on_demand", channel=True)
     for service in ("notes", "hidden"):
-        cluster.api("PUT", f"/v1/services/{service}/workers/alice", status=(200, 201))
+        cluster.api("PUT", f"/v1/services/{service}/keys/alice", status=(200, 201))
     script = 'cat "$BROOD_TOKEN_FILE"'
     token = run(cluster, "exec", "--no-stdin", "proxy-n1", "--", "sh", "-c", script)
     as_proxy = {"Authorization": f"Bearer {token}"}
     for status, method, path, body in (
-        (202, "PUT", "notes/workers/alice?async&visitor", None),
-        (404, "PUT", "notes/workers/bob?async&visitor", None),
-        (403, "PUT", "notes/workers/bob?async", None),
-        (403, "PUT", "notes/workers/alice?visitor", None),
-        (403, "PUT", "notes/workers/alice?async&visitor", {"parameters": {"a": "b"}}),
-        (403, "PUT", "notes/workers/alice?async&visitor&undo_removal", None),
-        (403, "PUT", "hidden/workers/alice?async&visitor", None),
-        (403, "PUT", "hidden/workers/bob?async&visitor", None),
-        (403, "POST", "hidden/workers/alice/call", {}),
-        (403, "POST", "notes/workers/alice/call", {}),
-        (403, "POST", "notes/workers/alice/messages", {}),
-        (403, "GET", "notes/workers/alice/state", None),
+        (202, "PUT", "notes/keys/alice?async&visitor", None),
+        (404, "PUT", "notes/keys/bob?async&visitor", None),
+        (403, "PUT", "notes/keys/bob?async", None),
+        (403, "PUT", "notes/keys/alice?visitor", None),
+        (403, "PUT", "notes/keys/alice?async&visitor", {"parameters": {"a": "b"}}),
+        (403, "PUT", "notes/keys/alice?async&visitor&undo_removal", None),
+        (403, "PUT", "hidden/keys/alice?async&visitor", None),
+        (403, "PUT", "hidden/keys/bob?async&visitor", None),
+        (403, "POST", "hidden/keys/alice/call", {}),
+        (403, "POST", "notes/keys/alice/call", {}),
+        (403, "POST", "notes/keys/alice/messages", {}),
+        (403, "GET", "notes/keys/alice/state", None),
     ):
         cluster.api(method, f"/v1/services/{path}", body, status, headers=as_proxy)
     assert "hidden" not in json.dumps(cluster.api("POST", "/v1/proxy/routes", {}, headers=as_proxy))

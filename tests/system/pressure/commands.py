@@ -39,14 +39,14 @@ COMMANDS = {
     'child send {name} {{"do":"nothing"}}': Form("", (ROOM,)),
     "child inbox {name}": Form("", (ROOM,)),
     "child inbox {name} --retry=all": Form("0 messages", (ROOM,)),
-    "child state show {name}": Form("{note}", (ROOM,)),
-    "child state set {name} " + EMPTY_STATE: Form("", (ROOM,), discards=True),
-    "child state rm {name}": Form("", (ROOM,), discards=True),
-    "child files ls {name}": Form("", (SITE,)),
-    "child files get {name} {key}-again.tar.zst": Form("", (SITE,)),
-    "child files put {name} {key}.tar.zst --replace": Form("", (SITE,)),
-    "child files restore {name} 1": Form("", (SITE,), discards=True),
-    "child files cp {name} {name}copy": Form("", (SITE,)),
+    "state show {name}": Form("{note}", (ROOM,)),
+    "state set {name} " + EMPTY_STATE: Form("", (ROOM,), discards=True),
+    "state rm {name}": Form("", (ROOM,), discards=True),
+    "files ls {name}": Form("", (SITE,)),
+    "files get {name} {key}-again.tar.zst": Form("", (SITE,)),
+    "files put {name} {key}.tar.zst --replace": Form("", (SITE,)),
+    "files restore {name} 1": Form("", (SITE,), discards=True),
+    "files cp {name} {name}copy": Form("", (SITE,)),
 }
 
 
@@ -70,7 +70,7 @@ class Command(typing.NamedTuple):
         # Both keys have slept once, and so have a saved version and a complete log.
         service.put_to_sleep([key])
         if "files put" in self.line:
-            cluster.admin.brood("child", "files", "get", words["name"], f"{key}.tar.zst")
+            cluster.admin.brood("files", "get", words["name"], f"{key}.tar.zst")
         if not is_asleep:
             cluster.admin.brood("start", words["name"])
             service.read(key)

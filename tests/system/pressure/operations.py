@@ -169,15 +169,15 @@ class BrowseVersions(typing.NamedTuple):
             """Returns the numbers of all versions, the newest first."""
             service.insist(key, Property.RECOVERY)
             service.put_to_sleep([key])
-            return cluster.admin.brood("child", "files", "ls", name, "-o", "name").split()
+            return cluster.admin.brood("files", "ls", name, "-o", "name").split()
 
         for _ in range(3):
             versions = write_version()
         newest, notes = versions[0], set(service.notes[key])
         for _ in range(self.restores):
-            cluster.admin.brood("child", "files", "restore", name, versions[-1])
+            cluster.admin.brood("files", "restore", name, versions[-1])
             versions = write_version()
-        code, output = service.brood("child", "files", "restore", name, newest)
+        code, output = service.brood("files", "restore", name, newest)
         require(code == 0, Property.RETENTION, f"the newest files are gone: {output}")
         service.notes[key] = notes
         service.audit([key])

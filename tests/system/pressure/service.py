@@ -76,7 +76,7 @@ class Service:
 
     def put_to_sleep(self, keys):
         def sleeps(key):
-            path = f"/v1/services/{self.name}/workers/{key}"
+            path = f"/v1/services/{self.name}/keys/{key}"
             return self.cluster.admin.request("GET", path).json["asleep"]
 
         for key in keys:
@@ -93,7 +93,7 @@ class Service:
         machine = self.cluster.next_machine()
         try:
             if self.setting.kind == ROOM:
-                path = f"/v1/services/{self.name}/workers/{key}/call?timeout_ms={seconds * 1000}"
+                path = f"/v1/services/{self.name}/keys/{key}/call?timeout_ms={seconds * 1000}"
                 headers = {"Idempotency-Key": idempotency_key}
                 response = machine.request("POST", path, request, headers, seconds + PATIENCE_S)
             else:

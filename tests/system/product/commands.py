@@ -3,7 +3,7 @@ command of brood to be declared by an operation, so that a new feature cannot be
 
 EXCUSES = {
     "it changes nothing": """
-        agent status, artifact ls, artifact show, child state show,
+        agent status, artifact ls, artifact show, state show,
         cluster show, cluster snapshot show, complete, context ls, context show,
         diff, events, export, history, job ls, job next, job runs, logs, ls,
         machine ls, name group ls, name group show, name ls, name show, node data ls,

@@ -457,7 +457,7 @@ class Driver:
     def set_count(self, target, count):
         """None deletes the stored state."""
         words = ["rm", str(target)] if count is None else ["set", str(target), str(count)]
-        reply = self.cli(["child", "state", *words])
+        reply = self.cli(["state", *words])
         self.users.histories.pop(target, None)
         self.users.counts[target] = count or 0
         return reply
@@ -502,7 +502,7 @@ class Driver:
                 client.page(target, DEADLINE_S)
 
     def delete_crowd(self, targets):
-        existing = {each["key"] for each in self.items(f"services/{NOTES}/workers").values()}
+        existing = {each["key"] for each in self.items(f"services/{NOTES}/keys").values()}
         keys = [target.key for target in targets if target.key in existing]
         return self.cli(["rm", *(f"{NOTES}/{key}" for key in keys)])
 

@@ -48,7 +48,7 @@ class FilesDriver(Driver):
         self.wait(f"{target} is saved", lambda: self.is_saved(target))
 
     def versions(self, target):
-        output = self.admin.brood("child", "files", "ls", str(target), "--output=json")
+        output = self.admin.brood("files", "ls", str(target), "--output=json")
         return [each["number"] for each in json.loads(output)["versions"]]
 
     def objects(self, server, target):
@@ -78,7 +78,7 @@ class FilesDriver(Driver):
         numbers = self.versions(target)
         number = numbers[int(share * len(numbers))]
         self.users.replace_notes(target, self.saved_notes(target, number))
-        arguments = ["child", "files", "restore", str(target), str(number)]
+        arguments = ["files", "restore", str(target), str(number)]
         return self.send(arguments, "POST", restore_path(target), {"version": number})
 
     def restore_to_now_and_undo(self, target):
@@ -89,7 +89,7 @@ class FilesDriver(Driver):
         self.write_notes(target, 2)
         self.await_save(target)
         later = self.saved_notes(target)
-        restore = ["child", "files", "restore", str(target), "--output=json"]
+        restore = ["files", "restore", str(target), "--output=json"]
         body = {"at": newest["saved_at"]}
         self.users.replace_notes(target, earlier)
         reply = self.send([*restore, f"--to={body['at']}"], "POST", restore_path(target), body)
@@ -102,16 +102,16 @@ class FilesDriver(Driver):
         self.await_save(source)
         notes = self.saved_notes(source)
         path = f"{path_of(target)}?from={str(source).replace('/', '%2F')}&wait"
-        reply = self.send(["child", "files", "cp", str(source), str(target)], "PUT", path)
+        reply = self.send(["files", "cp", str(source), str(target)], "PUT", path)
         if reply.has_succeeded:
             self.users.replace_notes(target, notes)
         return reply
 
     def download(self, target, file):
-        return self.cli(["child", "files", "get", str(target), file])
+        return self.cli(["files", "get", str(target), file])
 
     def upload(self, target, file, *flags):
-        reply = self.cli(["child", "files", "put", str(target), file, *flags])
+        reply = self.cli(["files", "put", str(target), file, *flags])
         if reply.has_succeeded:
             notes = notes_in_archive((self.fleet.workspace / file).read_bytes())
             self.users.replace_notes(target, notes)

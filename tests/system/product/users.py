@@ -120,7 +120,7 @@ class Client:
 
     def call(self, target, body, seconds, idempotency_key=None):
         request = Request(target, random.choice(self.servers), body)
-        path = f"/v1/services/{COUNTER}/workers/{target.key}/call?timeout_ms={seconds * 1000:.0f}"
+        path = f"/v1/services/{COUNTER}/keys/{target.key}/call?timeout_ms={seconds * 1000:.0f}"
         headers = {"Idempotency-Key": idempotency_key}
         return self.send(request, "POST", path, seconds + 2, headers)
 
@@ -174,7 +174,7 @@ class Client:
         return self.count(target, "read", seconds)
 
     def is_settled(self, target):
-        path = f"/v1/services/{target.service}/workers/{target.key}"
+        path = f"/v1/services/{target.service}/keys/{target.key}"
         worker = self.users.fleet[random.choice(self.servers)].request("GET", path).json
         return worker.get("state") not in ("pending", "starting", None)
 

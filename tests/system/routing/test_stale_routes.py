@@ -26,7 +26,7 @@ def test_a_stale_route_does_not_lead_to_the_next_owner_of_its_port(cluster):
     site = Site(cluster, count="on_demand", on_demand={"auto_create": False})
     site.fields |= {"isolation": False}  # so that the keys get a port of the node
     site.release()
-    address, workers = f"127.0.0.1:{cluster.port + 3}", "/v1/services/site/workers"
+    address, workers = f"127.0.0.1:{cluster.port + 3}", "/v1/services/site/keys"
     proxy = start_proxy(cluster, address)
 
     def start(key):

@@ -232,7 +232,7 @@ def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(view):
     path, card = "/v1/services/dash-room", '#application-list [data-name="dash-room"]'
     view.go("#/")
     view.api.ask("PUT", path, {"count": "on_demand", "command": ["/bin/sleep", "1000"]})
-    awake, asleep = (view.api.ask("PUT", f"{path}/workers/{key}")["name"] for key in "ab")
+    awake, asleep = (view.api.ask("PUT", f"{path}/keys/{key}")["name"] for key in "ab")
     view.api.ask("POST", f"/v1/children/{asleep.replace('/', '%2F')}/stop")
     view.wait_text(card, "1 asleep")
     view.click(f"{card} > a")
@@ -248,8 +248,8 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
     command = ["/bin/sh", "-c", 'echo "hello $BROOD_KEY"']
     view.api.ask("PUT", path, {"count": "on_demand", "command": command, "channel": True})
     for number in range(27):
-        view.api.ask("PUT", f"{path}/workers/user{number}@example.com/state", {"total": number})
-    view.api.ask("PUT", f"{path}/workers/user7@example.com?async")
+        view.api.ask("PUT", f"{path}/keys/user{number}@example.com/state", {"total": number})
+    view.api.ask("PUT", f"{path}/keys/user7@example.com?async")
     view.go("#/workload/dash-keys/keys")
     view.wait_text(".page-reason", "27 asleep")
     view.wait_text(".keys-view", "27 keys, page 1")
@@ -281,7 +281,7 @@ def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
     view.api.ask("PUT", "/v1/children/dash-files%2Fann/files", archive({"page": bytes(3072)}))
     browser.open(view.api.server + "/#/key/dash-files/ann")
     view.wait_text(".files-view table", "3\u00a0KiB")
-    view.api.ask("PUT", f"{path}/workers/ann?async")
+    view.api.ask("PUT", f"{path}/keys/ann?async")
     view.wait_text(".files-error", "saves.exclude")
     browser.run("document.querySelector('.files-view').scrollIntoView();")
     view.shot("files")

@@ -53,7 +53,7 @@ def create_sleepers(cluster, count):
     def create(first):
         connection = connect(cluster.url().removeprefix("https://"))
         for number in range(first, count, 32):
-            path = f"/v1/services/notes/workers/user-{number}/state"
+            path = f"/v1/services/notes/keys/user-{number}/state"
             assert send_request(connection, "PUT", path, "0").status < 300
 
     with concurrent.futures.ThreadPoolExecutor(32) as pool:
@@ -145,7 +145,7 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         page.wait_text(".page-state", "asleep")
 
         for key in ("bob", "eve", "broken-1", "broken-2"):
-            cluster.api("PUT", f"/v1/services/notes/workers/{key}?async", status=202)
+            cluster.api("PUT", f"/v1/services/notes/keys/{key}?async", status=202)
         page.click('.trail a[href="#/workload/notes"]')
         for band, key in ("asleep", "ann"), ("awake", "bob"), ("failing", "broken-1"):
             browser.find(f'[data-band={band}] a[href="#/key/notes/{key}"]')

@@ -36,7 +36,7 @@ for line in filter(str.strip, open(3)):
         reply = {"type": "reply", "id": message["id"], "body": body}
         os.write(3, json.dumps(reply).encode() + b"\\n")
 """
-KEY = "/v1/services/room/workers/ann"
+KEY = "/v1/services/room/keys/ann"
 RUN = uuid.uuid4().hex
 
 
@@ -155,7 +155,7 @@ def test_two_services_can_share_the_directory_of_a_key(cluster):
     for service in ("room", "index"):
         deploy(cluster, service, own="${BROOD_REPLICA}")
     assert append(cluster, "a") == "a"
-    call = "/v1/services/index/workers/ann/call?timeout_ms=30000"
+    call = "/v1/services/index/keys/ann/call?timeout_ms=30000"
     data, state, *_ = cluster.api("POST", call, b'"b"')
     assert (data, state) == ("b", "ab")
 

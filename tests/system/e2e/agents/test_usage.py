@@ -161,7 +161,7 @@ def test_workers_are_summed_in_the_metrics_and_a_quiet_one_is_measured_once_it_r
     script = "trap 'while :; do :; done &' USR1; sleep 1000 & while :; do wait; done"
     cluster.apply([{"name": "room", "count": "on_demand", "command": ["/bin/sh", "-c", script]}])
     for key in ("ann", "bob"):
-        cluster.api("PUT", f"/v1/services/room/workers/{key}")
+        cluster.api("PUT", f"/v1/services/room/keys/{key}")
     output_of(cluster, "cluster", "tls", "metrics", "--dir", cluster.directory)
     scraper = [f"{cluster.directory}/client-metrics.{kind}" for kind in ("pem", "key")]
 

@@ -46,7 +46,7 @@ class Client:
         self.delete_sometimes("/v1/children/one")
 
     def state(self):
-        path, state = "/v1/services/room/workers/a", [self.dice.randrange(1000)]
+        path, state = "/v1/services/room/keys/a", [self.dice.randrange(1000)]
         self.api("PUT", f"{path}/state", state, (200, 201, 204))
         assert self.api("GET", f"{path}/state") == state
         self.delete_key_sometimes(path)
@@ -55,7 +55,7 @@ class Client:
         path, body = "/v1/children/room%2Fb/files", archive({"page": self.dice.randbytes(8)})
         self.api("PUT", f"{path}?replace", body, (200, 201))
         assert self.cluster.get(path).status == 200
-        self.delete_key_sometimes("/v1/services/room/workers/b")
+        self.delete_key_sometimes("/v1/services/room/keys/b")
 
     def blob(self):
         path = f"/v1/blobs/{hashlib.sha256(b'build').hexdigest()}"

@@ -135,7 +135,7 @@ def test_a_client_that_does_not_read_blocks_the_command_and_loses_nothing(cluste
 def test_a_command_keeps_a_worker_awake(cluster):
     service = {"command": WEB["command"], "count": "on_demand", "on_demand": {"idle_ms": 0}}
     cluster.api("PUT", "/v1/services/room?wait", service, (200, 201))
-    cluster.api("PUT", "/v1/services/room/workers/ann", status=(200, 201, 202))
+    cluster.api("PUT", "/v1/services/room/keys/ann", status=(200, 201, 202))
     name = cluster.wait_all_running(1)[0]["name"]
     with attached(cluster, "echo started; cat", name) as client:
         assert client.stdout.readline() == "started\n"

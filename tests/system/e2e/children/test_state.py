@@ -222,7 +222,7 @@ def test_a_crash_of_the_agent_restarts_only_a_process_with_an_uncommitted_state(
 def test_an_alarm_wakes_its_worker_and_is_repeated_until_it_is_answered(cluster):
     service = spec(cluster, count="on_demand", on_demand={"idle_ms": 200}, handoff_timeout_ms=100)
     cluster.api("PUT", "/v1/services/counter", service)
-    worker = "services/counter/workers/a"
+    worker = "services/counter/keys/a"
     due = time.time() + 2
     assert call(cluster, to=worker, add=1, fields={"alarm_at": due * 1000}, exit=0) == 1
     wait_until("the alarm is answered", flag(cluster, "alarm-done").exists)
@@ -234,7 +234,7 @@ def test_an_alarm_wakes_its_worker_and_is_repeated_until_it_is_answered(cluster)
 @pytest.mark.cluster(servers=1, agents=1, lease_ms=SHORT_LEASE_MS)
 def test_running_workers_bring_their_states_and_keys_back_after_a_restore(cluster):
     cluster.api("PUT", "/v1/services/counter", spec(cluster, count="on_demand"))
-    old, new = "services/counter/workers/old", "services/counter/workers/new"
+    old, new = "services/counter/keys/old", "services/counter/keys/new"
     call(cluster, to=old, add=1)
     backup = f"{cluster.directory}/backup"
     cluster.run("cluster", "snapshot", "save", backup).check_returncode()
@@ -254,8 +254,8 @@ def test_workers_that_crash_or_leave_their_alarm_unanswered_are_reported_while_a
     service = spec(cluster, count="on_demand", on_demand={"idle_ms": 3000})
     cluster.api("PUT", "/v1/services/counter", service)
     for key in "abc":
-        call(cluster, to=f"services/counter/workers/{key}", exit=1)
-    call(cluster, to="services/counter/workers/d", fields={"alarm_at": 1}, exit=0)
+        call(cluster, to=f"services/counter/keys/{key}", exit=1)
+    call(cluster, to="services/counter/keys/d", fields={"alarm_at": 1}, exit=0)
     wait_until("all sleep", lambda: cluster.api("GET", "/v1/services/counter")["sleeping"] == 4)
     assert {"workers_failed", "child_incident"} <= set(cluster.problems())
 
@@ -263,12 +263,12 @@ def test_workers_that_crash_or_leave_their_alarm_unanswered_are_reported_while_a
 @pytest.mark.cluster(servers=1, agents=1)
 def test_an_imported_state_survives_a_bad_release_and_a_mistaken_option(cluster):
     cluster.api("PUT", "/v1/services/counter", spec(cluster, count="on_demand"))
-    cluster.api("PUT", "/v1/services/counter/workers/a/state", b"7")
+    cluster.api("PUT", "/v1/services/counter/keys/a/state", b"7")
     broken = spec(cluster, count="on_demand", command=["/bin/false"])
     cluster.request("PUT", "/v1/services/counter?wait", broken, timeout=60)
     assert cluster.api("GET", "/v1/services/counter")["spec"]["command"] != broken["command"]
     assert "SERVICE/KEY" in cluster.run("rm", "counter", "--key", "b").stderr
-    assert call(cluster, to="services/counter/workers/a") == 7
+    assert call(cluster, to="services/counter/keys/a") == 7
 
 
 # Saves or calls as the body says, and replies when `pause` seconds have passed.
@@ -303,7 +303,7 @@ def test_a_stop_lets_long_calls_and_calls_between_workers_finish(cluster):
     bodies = {"a": {"key": "b", "pause": 3}, "b": {"key": "a", "pause": 3}, "c": {"pause": 7}}
     with ThreadPoolExecutor() as pool:
         calls = [
-            pool.submit(call, cluster, to=f"services/raw/workers/{key}", **body)
+            pool.submit(call, cluster, to=f"services/raw/keys/{key}", **body)
             for key, body in bodies.items()
         ]
         wait_until("all have begun", lambda: all(flag(cluster, key).exists() for key in bodies))
@@ -316,7 +316,7 @@ def test_a_stop_lets_long_calls_and_calls_between_workers_finish(cluster):
 def test_the_outcome_of_a_stop_names_the_calls_that_it_has_cut_off(cluster):
     deploy_raw_workers(cluster, shutdown_ms=1000)
     with ThreadPoolExecutor() as pool:
-        lost = pool.submit(call, cluster, status=504, to="services/raw/workers/a", pause=60)
+        lost = pool.submit(call, cluster, status=504, to="services/raw/keys/a", pause=60)
         wait_until("it has begun", flag(cluster, "a").exists)
         assert "1 call was cut off" in cluster.run("stop", "raw").stderr
         lost.result()
@@ -328,10 +328,10 @@ def test_a_process_that_has_not_read_its_state_cannot_overwrite_it(cluster):
     source += """os.write(3, b'{"type":"save","state":0}\\n'); time.sleep(60)"""
     service = {"count": "on_demand", "channel": True, "command": ["python3", "-Sc", source]}
     cluster.api("PUT", "/v1/services/hasty", service)
-    cluster.api("PUT", "/v1/services/hasty/workers/a/state", b"7")
-    cluster.api("PUT", "/v1/services/hasty/workers/a?async", status=202)
+    cluster.api("PUT", "/v1/services/hasty/keys/a/state", b"7")
+    cluster.api("PUT", "/v1/services/hasty/keys/a?async", status=202)
     wait_until("it is restarted", lambda: cluster.child("hasty/a")["restarts"] > 0)
-    assert cluster.api("GET", "/v1/services/hasty/workers/a/state") == 7
+    assert cluster.api("GET", "/v1/services/hasty/keys/a/state") == 7
 
 
 # Answers a request at once, although its save is not committed.

@@ -56,7 +56,7 @@ def test_other_spellings_mean_the_same_and_yaml_equals_json(cluster):
         ("n1", "node ls", "nodes", "node list", "ls nodes", "get node n1", "node -o json show n1"),
         ("web", "name group show shop", "groups shop", "service show web", "ps -n n1 -gshop"),
         ("node", "job ls", "get jobs", "show node", "job inspect node"),
-        ("node web", "name ls", "child ls"),
+        ("node web", "name ls", "children"),
     ):
         for line in lines:
             assert output(line + " -oname").split() == wanted.split(), line

@@ -43,18 +43,18 @@ IN_USE = "'{}' may still use its files"
 # and the worker's condition afterwards, if that changes. "{}" stands for the name.
 WORKS = {
     "call": ("{} null --timeout 60s", "7", "7", AWAKE),
-    "child files cp": ("{0} {0} --replace", "{}: files stored", "{}: files stored", None),
-    "child files get": ("{} {file}", "{}: files downloaded", "{}: files downloaded", None),
-    "child files ls": ("{}", "VERSION", "VERSION", None),
-    "child files put": ("{} {file} --replace", "{}: files stored", "{}: files stored", None),
-    "child files restore": ("{} {version}", "{}: ", "{}: ", None),
+    "files cp": ("{0} {0} --replace", "{}: files stored", "{}: files stored", None),
+    "files get": ("{} {file}", "{}: files downloaded", "{}: files downloaded", None),
+    "files ls": ("{}", "VERSION", "VERSION", None),
+    "files put": ("{} {file} --replace", "{}: files stored", "{}: files stored", None),
+    "files restore": ("{} {version}", "{}: ", "{}: ", None),
     "child inbox": ("{} --retry all", "{}: 0 messages", "{}: 0 messages", None),
     "child move": ("{}", "{}: running", REFUSED, None),
     "child send": ("{} null --timeout 60s", "{}: sent", "{}: sent", AWAKE),
     "child signal": ("{} HUP", "{}: SIGHUP sent", REFUSED, None),
-    "child state rm": ("{}", "{}: state deleted", "{}: state deleted", None),
-    "child state set": ("{} 7", "{}: state replaced", "{}: state replaced", None),
-    "child state show": ("{}", "7", "7", None),
+    "state rm": ("{}", "{}: state deleted", "{}: state deleted", None),
+    "state set": ("{} 7", "{}: state replaced", "{}: state replaced", None),
+    "state show": ("{}", "7", "7", None),
     "events": ("{}", "{}", "{}", None),
     "exec": ("{} --no-stdin -- printenv BROOD_NAME", "{}", REFUSED, None),
     "job dismiss": ("{}", "{}: dismissed", "{}: dismissed", None),
@@ -115,7 +115,7 @@ def commands_with_a_name():
 @pytest.mark.parametrize("key", ["ann@example.com", 'a/b,c+"d"%41'], ids=["e-mail", "odd"])
 def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, condition, tmp_path):
     name, digest = f"room/{key}", hashlib.sha256(key.encode()).hexdigest()[:16]
-    path = "/v1/services/room/workers/" + urllib.parse.quote(key, safe="")
+    path = "/v1/services/room/keys/" + urllib.parse.quote(key, safe="")
 
     def run(command, arguments):
         node = cluster.api("GET", path)["node"]
@@ -158,7 +158,7 @@ def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, conditio
 
 def test_an_unknown_key_is_not_found(cluster, tmp_path):
     cluster.api("PUT", "/v1/services/room?wait", SERVICE)
-    creates = {"call", "child files put", "child send", "child state set", "start"}
+    creates = {"call", "files put", "child send", "state set", "start"}
     for command in WORKS.keys() - creates - {"events", "node data rm"}:
         arguments = WORKS[command][0].format("room/nobody", file=tmp_path / "f", version=1)
         done = cluster.run(*command.split(), *arguments.split())

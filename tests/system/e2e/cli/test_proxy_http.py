@@ -574,7 +574,7 @@ def test_a_worker_that_may_have_a_stream_does_not_give_way_when_a_link_ends(clus
     else:
         proxy.freeze()
         cluster.kill(f"agent-{alice['node']}")
-    cluster.api("PUT", "/v1/services/notes/workers/bob", status=429)
+    cluster.api("PUT", "/v1/services/notes/keys/bob", status=429)
     proxy.thaw()
 
 

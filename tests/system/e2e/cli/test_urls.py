@@ -118,9 +118,9 @@ def test_the_url_of_a_key_leads_to_that_key(cluster):
         url = f"http://{host}:{proxy_port()}"
         response = visit(request(host=urllib.parse.urlsplit(url).netloc)).read_response()
         assert response == (200, f"{key} {url}".encode())
-        assert cluster.api("GET", f"/v1/services/{service}/workers/{key}")["url"] == url
+        assert cluster.api("GET", f"/v1/services/{service}/keys/{key}")["url"] == url
     cluster.run("start", "wiki/Bob")
-    assert cluster.api("GET", "/v1/services/wiki/workers/Bob")["url"] is None
+    assert cluster.api("GET", "/v1/services/wiki/keys/Bob")["url"] is None
     environment = cluster.run("exec", "wiki/Bob", "--", "env").stdout
     assert "BROOD_KEY=Bob" in environment and "BROOD_URL" not in environment
 

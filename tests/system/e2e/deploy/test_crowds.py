@@ -67,5 +67,5 @@ def test_starts_that_only_wait_do_not_hold_up_the_others(cluster):
     limit_to_one_core(cluster)
     deploy(cluster, "idle", "on_demand", "sh", "-c", "sleep 1000; true")
     for number in range(60):
-        cluster.api("PUT", f"/v1/services/idle/workers/k{number}?async", status=202)
+        cluster.api("PUT", f"/v1/services/idle/keys/k{number}?async", status=202)
     wait_until("all have been started", lambda: count_processes(cluster, "idle") == 60)

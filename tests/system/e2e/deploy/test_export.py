@@ -159,5 +159,5 @@ def test_an_export_does_not_depend_on_which_workers_are_awake(cluster):
     spec = {"count": "on_demand", "command": ["/bin/sleep", "1000"]}
     cluster.apply([spec | {"name": name} for name in ("first", "second")])
     asleep = cluster.api("GET", "/v1/export")
-    cluster.api("PUT", "/v1/services/second/workers/alice", status=(200, 201))
+    cluster.api("PUT", "/v1/services/second/keys/alice", status=(200, 201))
     assert cluster.api("GET", "/v1/export") == asleep

@@ -248,7 +248,7 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
 
     release("1")
     start_proxy(cluster)
-    cluster.api("PUT", "/v1/services/wiki/workers/a")
+    cluster.api("PUT", "/v1/services/wiki/keys/a")
     assert add_page(1) == (200, b"page-1")
     assert cluster.run("stop", "wiki/a").returncode == 0
 
@@ -264,12 +264,12 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
     assert add_page(3) == (200, b"page-2 page-3" if is_visited else b"page-1 page-3")
 
     # The outcome, the rollout and the status name the command for the other choice.
-    command = re.search("'brood (child files restore wiki [^']*)'", rollback.stderr)[1]
+    command = re.search("'brood (files restore wiki [^']*)'", rollback.stderr)[1]
     assert ("--before-release 2" if is_visited else "--undo") in command
     assert command in cluster.run("rollout", "show", "wiki@2").stdout
     assert command in cluster.run("status").stdout
     if not is_visited:  # it has been put back, so this would only discard page 3
-        assert cluster.run(*"child files restore wiki --before-release 2".split()).returncode == 3
+        assert cluster.run(*"files restore wiki --before-release 2".split()).returncode == 3
     restore = cluster.run(*command.split(), timeout=120 * cluster.slow)
     assert restore.returncode == 0, restore.stderr
     assert add_page(4) == (200, b"page-1 page-4" if is_visited else b"page-4")
@@ -318,7 +318,7 @@ def test_a_child_whose_clients_are_unseen_keeps_the_writes_of_a_failed_release(c
     fields["ready"] = {"type": "command", "command": ["/bin/false"], "timeout_ms": 3000}
     release = apply_ledger(cluster, tmp_path, "2", **fields)
     assert release.returncode == 10
-    assert "brood child files restore room --before-release 2" in release.stderr
+    assert "brood files restore room --before-release 2" in release.stderr
     assert cluster.api("GET", "/v1/children/room/state") == -100
 
 

@@ -31,7 +31,7 @@ def installed(cluster, node):
 
 def assert_no_key(cluster):
     wait_until("the temporary key is gone", lambda: not cluster.children())
-    assert cluster.api("GET", "/v1/services/wiki/workers")["items"] == []
+    assert cluster.api("GET", "/v1/services/wiki/keys")["items"] == []
 
 
 def test_a_program_that_cannot_start_fails_each_release_with_its_output(cluster):
@@ -74,9 +74,9 @@ def test_the_temporary_key_is_out_of_reach_and_leaves_nothing(cluster, files, re
     with ThreadPoolExecutor() as pool:
         applying = pool.submit(apply, cluster, **fields)
         wait_until("it has written its files", lambda: len(pages()) == 1 + (files == "local"))
-        problem = cluster.api("PUT", "/v1/services/wiki/workers/brood-trial", status=(400, 422))
+        problem = cluster.api("PUT", "/v1/services/wiki/keys/brood-trial", status=(400, 422))
         assert "reserved" in problem["detail"]
-        cluster.api("PUT", "/v1/services/wiki/workers/ann?async", status=202)
+        cluster.api("PUT", "/v1/services/wiki/keys/ann?async", status=202)
         wait_until("a real key has the only place", lambda: cluster.child("wiki/ann")["pid"])
         (top / "ready").touch()
         assert applying.result().returncode == 0
@@ -135,7 +135,7 @@ def test_a_key_pattern_excuses_a_failure_only_once_a_real_key_has_worked(cluster
     result = apply(cluster, **picky, **stable, env={"VERSION": "2"})
     assert result.returncode == 0 and "may not work" in result.stderr, result.stderr
     assert "ValueError" in result.stderr
-    cluster.api("PUT", "/v1/services/wiki/workers/ann", status=400)
+    cluster.api("PUT", "/v1/services/wiki/keys/ann", status=400)
 
 
 def test_a_required_parameter_excuses_a_failure_only_once_a_real_key_has_worked(cluster):
@@ -148,7 +148,7 @@ def test_a_required_parameter_excuses_a_failure_only_once_a_real_key_has_worked(
     assert result.returncode != 0 and "invalid time interval" in result.stdout + result.stderr
     assert_no_key(cluster)
 
-    cluster.api("PUT", "/v1/services/wiki/workers/ann", {"parameters": {"size": "1000"}})
+    cluster.api("PUT", "/v1/services/wiki/keys/ann", {"parameters": {"size": "1000"}})
     result = apply(cluster, **picky)
     assert result.returncode == 0, result.stderr
     assert cluster.run("stop", "wiki/ann").returncode == 0

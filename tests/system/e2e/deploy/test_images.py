@@ -100,7 +100,7 @@ def test_the_data_in_a_volume_is_not_lost_silently(cluster):
     wait_for_line(cluster, "start 1")
     run(cluster, "stop", "app")
     apply("./old", name="new", count=1, files="saved")
-    run(cluster, "child", "files", "cp", "app", "new-0", "--replace")
+    run(cluster, "files", "cp", "app", "new-0", "--replace")
     wait_until("the copy is used", lambda: "start 2" in run(cluster, "logs", "new-0"))
 
 

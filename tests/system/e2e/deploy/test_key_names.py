@@ -45,7 +45,7 @@ def deploy(cluster, **fields):
 
 
 def call(cluster, key):
-    path = f"/v1/services/{SERVICE}/workers/{urllib.parse.quote(key, safe='')}/call"
+    path = f"/v1/services/{SERVICE}/keys/{urllib.parse.quote(key, safe='')}/call"
     return cluster.api("POST", path + "?timeout_ms=30000", b"0", timeout=40)
 
 
@@ -80,7 +80,7 @@ def test_any_key_has_its_own_process_files_log_and_token(cluster, mode):
     brood(cluster, "start", SERVICE)
     listed, cursor = [], ""
     while cursor is not None:
-        page = cluster.api("GET", f"/v1/services/{SERVICE}/workers?limit=1{cursor}")
+        page = cluster.api("GET", f"/v1/services/{SERVICE}/keys?limit=1{cursor}")
         listed += [each["name"] for each in page["items"]]
         cursor = page["next_cursor"] and "&cursor=" + page["next_cursor"]
     assert listed == sorted(names.values(), key=str.encode)

@@ -104,7 +104,7 @@ def test_only_an_operator_sees_a_state_and_a_replacement_takes_effect_at_once(cl
             for method, body in (("GET", None), ("PUT", b"1"), ("DELETE", None)):
                 ask(method, owner + "/state", body, 403, other)
     ask("GET", sleeper + "/logs", status=403, headers=others[-1])
-    for view in ("services/room/workers", "children", "export", "events?follow=false&after=0"):
+    for view in ("services/room/keys", "children", "export", "events?follow=false&after=0"):
         assert '"private"' not in ask("GET", "/v1/" + view).text.replace("\\", "")
     audited = 'outcome=done method=GET path="/v1/children/rooms/state"'
     wait_until("the read is audited", lambda: audited in cluster.server(follower).log_text())
@@ -131,7 +131,7 @@ def test_pages_list_each_key_once_and_wake_none(cluster):
     call(cluster, "k7")
     listed, cursor = [], ""
     while cursor is not None:
-        page = cluster.api("GET", f"/v1/services/room/workers?limit=70&cursor={cursor}")
+        page = cluster.api("GET", f"/v1/services/room/keys?limit=70&cursor={cursor}")
         assert len(page["items"]) == 70
         listed += [worker["key"] for worker in page["items"]]
         cursor = page["next_cursor"]
@@ -154,9 +154,9 @@ def test_commands_take_the_key_of_a_sleeping_worker(cluster):
     for line in ("1 --idempotency-key once", "2", "1 --idempotency-key once"):
         output(cluster, "call room/ann -t 30s " + line)
     wait_asleep(cluster, 1)
-    assert output(cluster, "child state show room/ann") == "2\n"
-    output(cluster, "child state set room/ann -", stdin=PRECISE)
-    assert output(cluster, "child state show room/ann -o yaml") == PRECISE + "\n"
+    assert output(cluster, "state show room/ann") == "2\n"
+    output(cluster, "state set room/ann -", stdin=PRECISE)
+    assert output(cluster, "state show room/ann -o yaml") == PRECISE + "\n"
     for line in ("logs room/ann", "logs child/room/ann --previous"):
         assert "started ann" in output(cluster, line)
     for line in ("show room/ann", "ps room/ann", "ps room"):

@@ -31,7 +31,7 @@ def deploy(cluster, max_running, **fields):
 
 
 def ask(cluster, key, request):
-    return cluster.api("POST", f"/v1/services/user/workers/{key}/call?timeout_ms=60000", request)
+    return cluster.api("POST", f"/v1/services/user/keys/{key}/call?timeout_ms=60000", request)
 
 
 def chain(keys, way="call"):

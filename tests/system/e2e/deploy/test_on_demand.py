@@ -46,7 +46,7 @@ def deploy(cluster, version="1", status=200, **fields):
 
 
 def path(key):
-    return "/v1/services/room/workers/" + quote(key, safe="")
+    return "/v1/services/room/keys/" + quote(key, safe="")
 
 
 def call(cluster, key, status=200, body=b"1", **options):

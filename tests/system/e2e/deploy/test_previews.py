@@ -10,7 +10,7 @@ from tests.lib.managed import ManagedCluster
 from tests.system.e2e.deploy.test_keys import output
 from tests.system.e2e.security.test_authorization import USER, holder
 
-NAME, KEY = "preview/pr-8", "/v1/services/preview/workers/pr-8"
+NAME, KEY = "preview/pr-8", "/v1/services/preview/keys/pr-8"
 # Appends its version to a file of the key, and is ready a moment later.
 BUILD = """cd $BROOD_DATA_DIR; rm -f ready; echo {version} >>history; echo history $(cat history)
 sleep {delay}; touch ready; exec sleep 1000"""

@@ -63,7 +63,7 @@ def test_routes_show_what_a_token_may_call_and_only_the_workers_that_it_asks_for
     assert [ticket["node"] for ticket in first["tickets"]] == ["n1"]
 
     for name in ("room/a", "room/b", "other/a"):
-        put = "/v1/services/{}/workers/{}?async&visitor".format(*name.split("/"))
+        put = "/v1/services/{}/keys/{}?async&visitor".format(*name.split("/"))
         cluster.wait_state(cluster.api("PUT", put, status=202)["name"], "starting")
     workers = [{"name": "room/a", "epoch": 0}, {"name": "other/a", "epoch": 0}]
     second = ask(index=first["index"], workers=workers)
@@ -117,7 +117,7 @@ def test_without_auto_create_a_visitor_wakes_only_existing_keys(cluster):
     deploy(cluster, auto_create=False, idle_ms=200)
     cluster.api("PUT", path("a") + "?visitor", status=404)
     call(cluster, "a", 404)
-    assert cluster.api("GET", "/v1/services/room/workers")["items"] == []
+    assert cluster.api("GET", "/v1/services/room/keys")["items"] == []
     cluster.api("PUT", path("a"))
     wait_asleep(cluster, 1)
     cluster.api("PUT", path("a") + "?visitor")

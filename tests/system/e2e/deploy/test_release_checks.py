@@ -67,7 +67,7 @@ def test_no_kind_of_rollout_passes_before_its_health_check(cluster):
         return [cluster.api("GET", f"/v1/outcome?rollout={it}&wait") for it in rollouts]
 
     assert {it["outcome"] for it in outcomes(env={"V": "good"})} == {"succeeded"}
-    cluster.api("PUT", "/v1/services/workers/workers/alice")
+    cluster.api("PUT", "/v1/services/workers/keys/alice")
     for outcome in outcomes(env={"V": "bad"}, ready={"timeout": "1s"}):
         assert outcome["outcome"] != "succeeded", outcome
         assert "health check failed" in json.dumps(outcome)

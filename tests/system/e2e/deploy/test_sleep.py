@@ -140,7 +140,7 @@ def test_a_failed_idle_stop_is_a_problem_and_shows_in_the_list_of_keys(cluster, 
     cluster.api("PUT", path("a"))
     wait_asleep(cluster, 1)
     assert "child_incident" in cluster.problems()
-    [key] = cluster.api("GET", "/v1/services/room/workers")["items"]
+    [key] = cluster.api("GET", "/v1/services/room/keys")["items"]
     assert why in key["reason"], key["reason"]
 
 

@@ -22,7 +22,7 @@ def running(cluster):
 def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
     room = web(1, "on_demand", name="room", channel=True)
     apply(cluster, DONE, *shop(1), room)
-    state = "/v1/services/room/workers/lobby/state"
+    state = "/v1/services/room/keys/lobby/state"
     cluster.api("PUT", state, {"visits": 7})
     for remove in (
         lambda: check(cluster, DONE, "rm", "application/shop"),
@@ -38,7 +38,7 @@ def test_one_rollback_restores_a_removed_application_with_its_states(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_keys_return_with_their_name_and_plans_count_them(cluster):
     room = web(1, "on_demand", name="room", channel=True)
-    state = "/v1/services/room/workers/lobby/state"
+    state = "/v1/services/room/keys/lobby/state"
     apply(cluster, DONE, web(1, 1))
     apply(cluster, DONE, web(1, 1), room)
     cluster.api("PUT", state, {"visits": 7})
@@ -179,13 +179,13 @@ def test_applications_that_take_turns_with_a_name_see_and_erase_only_their_own(c
         command = ["/bin/sh", "-c", f"echo output of {application}; exec sleep 600"]
         entry = {"name": "cart", "count": "on_demand", "channel": True, "command": command}
         cluster.api("POST", "/v1/apply?wait", {"application": application, "children": [entry]})
-        cluster.api("PUT", "/v1/services/cart/workers/k")
+        cluster.api("PUT", "/v1/services/cart/keys/k")
         wait_until("it has written", lambda: f"of {application}" in output())
 
     def output():
         return cluster.run("logs", "cart/k").stdout
 
-    state = "/v1/services/cart/workers/k/state"
+    state = "/v1/services/cart/keys/k/state"
     use("blog")
     check(cluster, DONE, "rm", "cart")
     use("shop")

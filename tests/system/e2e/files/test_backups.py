@@ -43,7 +43,7 @@ def deploy(cluster, name="room", wait="?wait&timeout_ms=60000", **fields):
 
 def call(cluster, name, script):
     service, key = name.split("/")
-    path = f"/v1/services/{service}/workers/{key}/call?timeout_ms=60000"
+    path = f"/v1/services/{service}/keys/{key}/call?timeout_ms=60000"
     return cluster.api("POST", path, f'"{script}"'.encode(), timeout=70)
 
 
@@ -98,7 +98,7 @@ def numbers(cluster, name):
 
 
 def keys(cluster, service="room"):
-    page = cluster.api("GET", f"/v1/services/{service}/workers")
+    page = cluster.api("GET", f"/v1/services/{service}/keys")
     return {worker["key"]: worker for worker in page["items"]}
 
 
@@ -114,10 +114,8 @@ def test_the_nodes_supply_what_is_newer_than_the_backup(cluster):
 
     write(cluster, "room/changed", "new")
     only_on(cluster, "n2")
-    cluster.api("DELETE", "/v1/services/room/workers/again", status=(200, 202))
-    cluster.api(
-        "PUT", "/v1/services/room/workers/new", {"parameters": {"plan": "gold"}}, (200, 201)
-    )
+    cluster.api("DELETE", "/v1/services/room/keys/again", status=(200, 202))
+    cluster.api("PUT", "/v1/services/room/keys/new", {"parameters": {"plan": "gold"}}, (200, 201))
     deploy(cluster, "hall")
     for name in ("room/moved", "room/again", "room/new", "desk/new", "hall/new"):
         assert write(cluster, name, "new") == "n2"
@@ -163,9 +161,7 @@ def test_a_node_that_returns_too_late_keeps_its_newer_files(cluster):
 
     replace_server(cluster, backup)
     brood(cluster, "node", "confirm-list")
-    refused = cluster.request(
-        "POST", "/v1/services/room/workers/ann/call?timeout_ms=500", b'"true"'
-    )
+    refused = cluster.request("POST", "/v1/services/room/keys/ann/call?timeout_ms=500", b'"true"')
     assert refused.status >= 500, "it has started before all nodes have reported"
     finish_recovery(cluster, "n2")
     assert read(cluster, "room/ann") == "old"
@@ -274,7 +270,7 @@ def test_the_bucket_supplies_the_newest_complete_version_but_not_a_rehearsals(cl
                 finish_recovery(cluster, "n1", "n2")
                 assert {name: read(cluster, name) for name in expected} == expected
                 write(cluster, "room/changed", node)
-                cluster.api("DELETE", "/v1/services/room/workers/new?purge", status=(200, 202))
+                cluster.api("DELETE", "/v1/services/room/keys/new?purge", status=(200, 202))
             finally:
                 agent.stop()
             assert stored.keys() <= s3.objects().keys(), "no node of the backup has returned"

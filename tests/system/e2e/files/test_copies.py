@@ -51,7 +51,7 @@ def deploy(cluster, **fields):
 
 
 def run(cluster, script, key="ann"):
-    path = f"/v1/services/room/workers/{key}/call?timeout_ms=60000"
+    path = f"/v1/services/room/keys/{key}/call?timeout_ms=60000"
     return cluster.api("POST", path, f'"{script}"'.encode(), timeout=70)
 
 
@@ -169,7 +169,7 @@ def test_the_unsaved_changes_of_a_deleted_key_are_erased_without_a_warning(clust
     for _ in range(3):  # the new key must start before a sweep has erased the old copy
         wait_until("it has a version", lambda: newest(cluster))
         run(cluster, "echo unsaved >>notes")
-        cluster.api("DELETE", "/v1/services/room/workers/ann?purge", None, (200, 202))
+        cluster.api("DELETE", "/v1/services/room/keys/ann?purge", None, (200, 202))
         assert run(cluster, "ls; echo saved >notes") == ""
         wait_until("the old copy is gone", lambda: listed(cluster, node) == [ANN])
         assert "set aside" not in str(cluster.problems())
@@ -445,7 +445,7 @@ def test_files_become_saved_and_are_erased_with_their_key(cluster):
     deploy(cluster, files="saved", saves=OFTEN)
     assert run(cluster, "cat notes") == "a"
     wait_until("it is saved", lambda: newest(cluster))
-    cluster.api("DELETE", "/v1/services/room/workers/ann?purge", status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/services/room/keys/ann?purge", status=(200, 202, 204))
     wait_until("the copy is erased", lambda: not listed(cluster, "n1"))
     assert run(cluster, "ls") == ""
 
@@ -498,7 +498,7 @@ def check_restore(cluster, node_directory):
         "it is saved while it runs",
         lambda: run(cluster, "date +%N >t") == "" and newest(cluster) > number,
     )
-    cluster.api("DELETE", "/v1/services/room/workers/ann?purge", status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/services/room/keys/ann?purge", status=(200, 202, 204))
     wait_until("the copy is erased", lambda: not copy.exists())
 
 

@@ -331,7 +331,7 @@ for line in map(json.loads, filter(str.strip, open(3))):
         if "id" in line:
             say(type="reply", id=line["id"], **changes.get(order["way"], {}))
 """
-ALICE = "/v1/services/notes/workers/alice"
+ALICE = "/v1/services/notes/keys/alice"
 
 
 def deploy_indexer(cluster, **fields):
@@ -363,7 +363,7 @@ def test_by_default_no_state_is_committed_before_the_files(cluster, way):
         cluster.api("POST", "/v1/children/notes%2Falice/restart", status=(200, 202))
 
     def nothing_is_committed():
-        friend = cluster.get("/v1/services/notes/workers/friend")
+        friend = cluster.get("/v1/services/notes/keys/friend")
         return cluster.api("GET", ALICE + "/state") == "old" and friend.status == 404
 
     wait_until("the save fails", lambda: failed_saves(cluster) > 0)

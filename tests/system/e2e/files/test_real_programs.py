@@ -194,7 +194,7 @@ class Redis(Application):
         return {"count": "on_demand", "command": command, "ports": {"redis": 0}}
 
     def locate(self):
-        response = self.cluster.request("PUT", f"/v1/services/{self.service}/workers/alice")
+        response = self.cluster.request("PUT", f"/v1/services/{self.service}/keys/alice")
         if response.status not in (200, 201):
             raise ConnectionError(response.text)
         return response.json["address"], response.json["ports"]["redis"]

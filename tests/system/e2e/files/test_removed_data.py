@@ -27,7 +27,7 @@ pytestmark = [pytest.mark.needs("zstd"), pytest.mark.timeout(180)]
 
 
 def keys(cluster, service):
-    found = cluster.api("GET", f"/v1/services/{service}/workers?limit=1000")["items"]
+    found = cluster.api("GET", f"/v1/services/{service}/keys?limit=1000")["items"]
     return {each["key"]: each for each in found}
 
 
@@ -36,7 +36,7 @@ def set_state(cluster, name, value):
 
 
 def state_of(cluster, name):
-    return json.loads(check(cluster, DONE, "child", "state", "show", name))
+    return json.loads(check(cluster, DONE, "state", "show", name))
 
 
 def copies_of(cluster, name, node="n1"):
@@ -62,7 +62,7 @@ def test_a_removed_service_is_listed_and_can_be_read_until_it_is_purged(cluster)
     said = says(cluster, DONE, "brood rm --purge wiki", "status")
     assert "1 key is kept until it is purged" in said
     says(cluster, DONE, "wiki/ann", "ps", "wiki")
-    says(cluster, DONE, "upload", "child", "files", "ls", "wiki/ann")
+    says(cluster, DONE, "upload", "files", "ls", "wiki/ann")
     assert state_of(cluster, "wiki/ann") == {"visits": 3}
     assert cluster.get(child_path("wiki/ann")).status == 404
 
@@ -76,9 +76,9 @@ def test_a_removed_service_is_listed_and_can_be_read_until_it_is_purged(cluster)
     for path, statuses in {
         child_path("wiki/ann") + "/files": (200, 404, 404),
         child_path("wiki/ann") + "/state": (200, 404, 404),
-        "/v1/services/wiki/workers/ann/state": (200, 404, 404),
+        "/v1/services/wiki/keys/ann/state": (200, 404, 404),
         child_path("wiki/ann") + "?removed": (200, 200, 404),
-        "/v1/services/wiki/workers?removed": (200, 200, 404),
+        "/v1/services/wiki/keys?removed": (200, 200, 404),
     }.items():
         found = tuple(cluster.get(path, headers=who).status for who in (owner, reader, stranger))
         assert found == statuses, path
@@ -91,7 +91,7 @@ def test_a_removed_service_is_listed_and_can_be_read_until_it_is_purged(cluster)
     says(cluster, DONE, "1 key is erased", "rm", "--purge", "wiki")
     assert not objects_of(cluster, "wiki/ann")
     assert "wiki" not in check(cluster, DONE, "status")
-    check(cluster, NOT_FOUND, "child", "files", "ls", "wiki/ann")
+    check(cluster, NOT_FOUND, "files", "ls", "wiki/ann")
 
 
 @pytest.mark.cluster(kind=Cluster, servers=1, agents=1)
@@ -102,7 +102,7 @@ def test_a_removed_child_can_be_read(cluster):
     page_of(cluster, "diary").write_text("last words")
     says(cluster, DONE, "kept until it is purged", "rm", "diary")
     says(cluster, DONE, "brood rm --purge diary", "status")
-    says(cluster, DONE, "upload", "child", "files", "ls", "diary")
+    says(cluster, DONE, "upload", "files", "ls", "diary")
     assert download(cluster, "diary") == {"page": b"last words"}
 
 
@@ -151,10 +151,10 @@ def test_a_service_is_renamed_by_copying_its_keys(cluster):
     deploy(cluster, name="book", **fields)
     put(cluster, "book/k7", "", archive({"page": b"a visitor was first"}))
 
-    said = says(cluster, CONFLICT, "120 keys copied", "child", "files", "cp", "wiki", "book")
+    said = says(cluster, CONFLICT, "120 keys copied", "files", "cp", "wiki", "book")
     assert "k7: " in said and "1 key was not copied" in said
     assert download(cluster, "book/k7") == {"page": b"a visitor was first"}
-    says(cluster, DONE, "121 keys copied", "child", "files", "cp", "wiki", "book", "--replace")
+    says(cluster, DONE, "121 keys copied", "files", "cp", "wiki", "book", "--replace")
     check(cluster, DONE, "rm", "--purge", "wiki")
     copied = keys(cluster, "book")
     assert len(copied) == 121 and all(each["asleep"] for each in copied.values())
@@ -174,10 +174,10 @@ def test_a_removed_key_is_brought_back_with_its_last_writes(cluster):
     page_of(cluster, "wiki/ann").write_text("last words")
     said = says(cluster, DONE, "to bring it back: brood rollback wiki/ann", "rm", "wiki/ann")
     assert "kept until 20" in said and not keys(cluster, "wiki")
-    check(cluster, NOT_FOUND, "child", "files", "ls", "wiki/ann")
+    check(cluster, NOT_FOUND, "files", "ls", "wiki/ann")
 
     visitor = holder(cluster, "visitor", "call application:docs")
-    path = "/v1/services/wiki/workers/ann"
+    path = "/v1/services/wiki/keys/ann"
     cluster.api("PUT", path + "?undo_removal", None, 403, headers=visitor)
     says(cluster, DONE, "brought back", "rollback", "wiki/ann")
     assert keys(cluster, "wiki")["ann"]["asleep"]
@@ -240,10 +240,10 @@ def test_the_copy_of_a_service_has_its_states_and_its_keys_without_data(cluster,
     cluster.apply([fields | {"name": name} for name in ("wiki", "book")], application="docs")
     for key in ("ann", "empty"):
         set_state(cluster, f"wiki/{key}", {"visits": 3})
-    check(cluster, DONE, "child", "state", "rm", "wiki/empty")
+    check(cluster, DONE, "state", "rm", "wiki/empty")
     check(cluster, DONE, "start", "wiki/unused")
     check(cluster, DONE, "rm", "wiki")
-    says(cluster, DONE, "3 keys copied", "child", "files", "cp", "wiki", "book")
+    says(cluster, DONE, "3 keys copied", "files", "cp", "wiki", "book")
     copied = keys(cluster, "book")
     assert copied.keys() == {"ann", "empty", "unused"}
     assert all(each["asleep"] for each in copied.values())

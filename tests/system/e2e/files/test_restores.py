@@ -31,7 +31,7 @@ def handle(worker, text):
     return [worker.state.get("text"), open(path).read()]
 brood.run(handle, state={})
 """
-RESTORE = ("child", "files", "restore")
+RESTORE = ("files", "restore")
 FAILED = 1
 
 
@@ -43,7 +43,7 @@ def deploy(cluster, **fields):
 
 
 def call(cluster, key, text=None, status=200, **options):
-    path, body = f"/v1/services/wiki/workers/{key}/call?timeout_ms=60000", json.dumps(text).encode()
+    path, body = f"/v1/services/wiki/keys/{key}/call?timeout_ms=60000", json.dumps(text).encode()
     return cluster.api("POST", path, body, status, timeout=70, **options)
 
 

@@ -100,7 +100,7 @@ def test_a_nearly_full_store_refuses_the_largest_key_first(cluster):
     cluster.disks[1].fill(leave=134 * MIB)  # saves leave 128 MiB, and the large key's 136
     large = directory(cluster, "n1", "room/large")
     (large / "notes").write_text("a")
-    path = "/v1/services/room/workers/large/call?timeout_ms=1000"
+    path = "/v1/services/room/keys/large/call?timeout_ms=1000"
     assert cluster.request("POST", path, b'"true"').status != 200
     wait_until("it is named", lambda: "room/large: " in cluster.problems().get("save_failed", ""))
     call(cluster, "room/small", "echo b >>notes")

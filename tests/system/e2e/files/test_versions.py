@@ -102,37 +102,37 @@ def test_a_key_is_uploaded_downloaded_restored_and_copied_with_its_latest_writes
     # Not in the order of a base, which a later difference has to cope with.
     padding = {"z/padding": random.Random(1).randbytes(200000)}
     upload.write_bytes(archive(padding | {"page": b"one"}, compression="gz"))
-    says(cluster, DONE, "stored as version 1", "child", "files", "put", "wiki/ann", str(upload))
-    assert cluster.api("GET", "/v1/services/wiki/workers/ann")["asleep"]
-    says(cluster, CONFLICT, "--replace", "child", "files", "put", "wiki/ann", str(upload))
+    says(cluster, DONE, "stored as version 1", "files", "put", "wiki/ann", str(upload))
+    assert cluster.api("GET", "/v1/services/wiki/keys/ann")["asleep"]
+    says(cluster, CONFLICT, "--replace", "files", "put", "wiki/ann", str(upload))
     check(cluster, DONE, "start", "wiki/ann")
     wait_found(cluster, "wiki/ann", "one")
 
     page_of(cluster, "wiki/ann").write_text("two")
-    check(cluster, DONE, "child", "files", "get", "wiki/ann", str(result))
+    check(cluster, DONE, "files", "get", "wiki/ann", str(result))
     assert unpack(result.read_bytes()) == padding | {"page": b"two"}
 
     # The save before the restore must not displace the version that is restored.
     page_of(cluster, "wiki/ann").write_text("three")
     epoch = cluster.child("wiki/ann")["epoch"]
-    check(cluster, DONE, "child", "files", "restore", "wiki/ann", "2")
+    check(cluster, DONE, "files", "restore", "wiki/ann", "2")
     child = cluster.child("wiki/ann")
     assert child["state"] == "running" and child["epoch"] > epoch
     wait_found(cluster, "wiki/ann", "two")
-    listed = json.loads(cluster.run("child", "files", "ls", "wiki/ann", "-o", "json").stdout)
+    listed = json.loads(cluster.run("files", "ls", "wiki/ann", "-o", "json").stdout)
     restored, replaced, *_ = listed["versions"]
     assert restored["origin"] == "restore" and replaced["replaced_by"]
     assert download(cluster, "wiki/ann", f"version={replaced['number']}")["page"] == b"three"
 
     page_of(cluster, "wiki/ann").write_text("four")
-    check(cluster, DONE, "child", "files", "cp", "wiki/ann", "wiki/bob")
-    says(cluster, CONFLICT, "--replace", "child", "files", "cp", "wiki/bob", "wiki/ann")
+    check(cluster, DONE, "files", "cp", "wiki/ann", "wiki/bob")
+    says(cluster, CONFLICT, "--replace", "files", "cp", "wiki/bob", "wiki/ann")
     assert "wiki/ann" not in str(cluster.problems())
     check(cluster, DONE, "rm", "wiki/ann")
     wait_until("its objects are deleted", lambda: not objects_of(cluster, "wiki/ann"), 60)
     assert download(cluster, "wiki/bob") == padding | {"page": b"four"}
 
-    says(cluster, NOT_FOUND, "version 9", *f"child files get wiki/bob {result} --version 9".split())
+    says(cluster, NOT_FOUND, "version 9", *f"files get wiki/bob {result} --version 9".split())
     assert sorted(tmp_path.glob("result*")) == [result]
     assert unpack(result.read_bytes())["page"] == b"two"
 
@@ -252,7 +252,7 @@ def test_a_restore_is_the_remedy_for_a_damaged_version(cluster):
     wait_until("it cannot start", lambda: cluster.child("wiki/ann")["failure"] == "data_missing")
     assert "version 2" in cluster.api("GET", child_path("wiki/ann") + "/files", None, 410)["detail"]
     put(cluster, "wiki/bob", "from=wiki/ann&version=2", None, 410)
-    check(cluster, DONE, "child", "files", "restore", "wiki/ann", "1")
+    check(cluster, DONE, "files", "restore", "wiki/ann", "1")
     check(cluster, DONE, "start", "wiki/ann")
     wait_found(cluster, "wiki/ann", "one")
 
@@ -266,7 +266,7 @@ def test_a_download_that_fails_in_the_middle_does_not_look_complete(cluster):
     intact = stored.read_bytes()
     for command in (
         ["curl", "-sSf", url],
-        [cluster.brood, "--server", cluster.url(), "child", "files", "get", "wiki/ann", "-"],
+        [cluster.brood, "--server", cluster.url(), "files", "get", "wiki/ann", "-"],
     ):
         stored.write_bytes(intact)
         with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as client:
@@ -289,13 +289,13 @@ def test_changes_that_cannot_be_saved_are_not_dropped_without_a_word(cluster):
     with page_of(cluster, "wiki/ann").with_name("overlong").open("w") as file:
         file.truncate(9 << 40)
     for state in ("running", "asleep"):
-        says(cluster, CONFLICT, "--version", "child", "files", "cp", "wiki/ann", "wiki/bob")
-        says(cluster, CONFLICT, "--abandon-data", "child", "files", "restore", "wiki/ann", "1")
+        says(cluster, CONFLICT, "--version", "files", "cp", "wiki/ann", "wiki/bob")
+        says(cluster, CONFLICT, "--abandon-data", "files", "restore", "wiki/ann", "1")
         assert download(cluster, "wiki/ann", "version=1") == {"page": b"one"}
         if state == "running":
             cluster.run("stop", "wiki/ann")
             cluster.wait_state("wiki/ann", "stopped")
-    check(cluster, DONE, "child", "files", "restore", "wiki/ann", "1", "--abandon-data")
+    check(cluster, DONE, "files", "restore", "wiki/ann", "1", "--abandon-data")
     check(cluster, DONE, "start", "wiki/ann")
     assert page_of(cluster, "wiki/ann").read_text() == "one"
 

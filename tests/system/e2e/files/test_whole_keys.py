@@ -61,7 +61,7 @@ def deploy(cluster, name="room", **fields):
 
 def call(cluster, name, text):
     service, key = name.split("/")
-    path = f"/v1/services/{service}/workers/{key}/call?timeout_ms=60000"
+    path = f"/v1/services/{service}/keys/{key}/call?timeout_ms=60000"
     return cluster.api("POST", path, json.dumps(text).encode(), timeout=70)
 
 
@@ -91,9 +91,9 @@ def test_a_download_an_upload_and_a_copy_have_the_state_and_the_alarm_of_their_f
     assert contents(cluster, ANN) == (second, {"page": b"1"})
     assert contents(cluster, ANN, "version=1") == (first, {"page": b"0"})
 
-    check(cluster, DONE, "child", "files", "cp", ANN, BOB)
+    check(cluster, DONE, "files", "cp", ANN, BOB)
     assert contents(cluster, BOB) == (second, {"page": b"1"})
-    check(cluster, DONE, "child", "files", "cp", ANN, BOB, "--version", "1", "--replace")
+    check(cluster, DONE, "files", "cp", ANN, BOB, "--version", "1", "--replace")
     assert contents(cluster, BOB) == (first, {"page": b"0"})
 
     call(cluster, ANN, "touch stubborn")
@@ -112,12 +112,12 @@ def test_keys_that_have_only_a_state_or_nothing_are_copied(cluster, files, tmp_p
     deploy(cluster, files=files)
     deploy(cluster, "hall", files=files)
     call(cluster, ANN, "7")
-    cluster.api("PUT", "/v1/services/room/workers/unused", {}, (200, 201))
+    cluster.api("PUT", "/v1/services/room/keys/unused", {}, (200, 201))
     saved = str(tmp_path / "ann.tar.zst")
-    check(cluster, DONE, "child", "files", "get", ANN, saved)
-    check(cluster, DONE, "child", "files", "put", BOB, saved)
-    says(cluster, CONFLICT, "--replace", "child", "files", "put", BOB, saved)
-    says(cluster, DONE, "3 keys copied", "child", "files", "cp", "room", "hall")
+    check(cluster, DONE, "files", "get", ANN, saved)
+    check(cluster, DONE, "files", "put", BOB, saved)
+    says(cluster, CONFLICT, "--replace", "files", "put", BOB, saved)
+    says(cluster, DONE, "3 keys copied", "files", "cp", "room", "hall")
     assert contents(cluster, "hall/bob") == contents(cluster, "hall/ann") == ({"state": 7}, {})
     assert call(cluster, "hall/bob", "ls -A") == ""
     if files == "disposable":
@@ -137,12 +137,12 @@ def test_files_that_are_named_like_the_document_survive_unpacking_and_packing(cl
     call(cluster, ANN, f"echo mine >{DOCUMENT}; ln {DOCUMENT} link; mkdir {DOCUMENT}~")
     call(cluster, ANN, f"echo inner >{DOCUMENT}~/{DOCUMENT}; ln -s {DOCUMENT} symbolic")
     call(cluster, ANN, "5")
-    check(cluster, DONE, "child", "files", "get", ANN, str(tmp_path / "first"))
+    check(cluster, DONE, "files", "get", ANN, str(tmp_path / "first"))
     script = "mkdir d; tar -xf first -C d; tar -czf second -C d ."
     subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
     listing = f"find . | sort; cat link symbolic {DOCUMENT}~/{DOCUMENT}; stat -c %h link"
     for key in ("first", "second"):
-        check(cluster, DONE, "child", "files", "put", f"room/{key}", str(tmp_path / key))
+        check(cluster, DONE, "files", "put", f"room/{key}", str(tmp_path / key))
         assert call(cluster, f"room/{key}", listing) == call(cluster, ANN, listing)
         assert contents(cluster, f"room/{key}")[0] == {"state": 5}
 
@@ -177,11 +177,11 @@ def test_an_invalid_document_is_refused_and_changes_nothing(cluster):
 def test_a_key_wakes_with_a_version_that_has_no_files_and_saves_again(cluster, node):
     deploy(cluster)
     only_on(cluster, "n1")
-    cluster.api("PUT", "/v1/services/room/workers/ann", {}, (200, 201))
+    cluster.api("PUT", "/v1/services/room/keys/ann", {}, (200, 201))
     cluster.api("PUT", f"{child_path(ANN)}/state", 1)
     write(cluster, ANN, 2)
     check(cluster, DONE, "stop", ANN)
-    check(cluster, DONE, "child", "files", "restore", ANN, "1")
+    check(cluster, DONE, "files", "restore", ANN, "1")
     assert contents(cluster, ANN) == ({"state": 1}, {})
     only_on(cluster, node)
     assert call(cluster, ANN, "echo $BROOD_NODE $(ls -A)") == node
@@ -210,7 +210,7 @@ def test_a_recovery_does_not_combine_the_state_of_the_backup_with_later_files(cl
 
     assert contents(cluster, ANN) == ({"state": 1}, {"page": b"1"})
     assert call(cluster, ANN, "cat page") == "1"
-    advice = re.search(r"'brood (child files restore .*?)'", str(cluster.run("status").stdout))
+    advice = re.search(r"'brood (files restore .*?)'", str(cluster.run("status").stdout))
     check(cluster, DONE, *advice[1].split())
     assert call(cluster, ANN, "cat page") == "2"
     # A process that has survived has both.

@@ -76,7 +76,7 @@ class Bank:
 
     def call(self, service, account, body):
         """Repeats it through any server until it has a definite result."""
-        path = f"/v1/services/{service}/workers/{account}/call?timeout_ms=10000"
+        path = f"/v1/services/{service}/keys/{account}/call?timeout_ms=10000"
         headers = {"Idempotency-Key": f"call-{next(self.numbers)}"}
 
         def attempt():
@@ -94,7 +94,7 @@ class Bank:
     def open_account(self, account):
         states = {"bank": OPENING_BALANCE, "w": {"total": OPENING_BALANCE, "notes": []}}
         for service, state in states.items():
-            self.cluster.api("PUT", f"/v1/services/{service}/workers/{account}/state", state)
+            self.cluster.api("PUT", f"/v1/services/{service}/keys/{account}/state", state)
 
     def transfer(self):
         service, amount = random.choice(list(self.specs)), random.randint(1, 40)
@@ -119,7 +119,7 @@ class Bank:
                 self.least[service][payee] += amount
 
     def balance(self, service, account):
-        path = f"/v1/services/{service}/workers/{account}/state"
+        path = f"/v1/services/{service}/keys/{account}/state"
         state = self.cluster.api("GET", path, status=(200, 404))
         return state if isinstance(state, int) else state.get("balance", state.get("total", 0))
 

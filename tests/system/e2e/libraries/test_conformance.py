@@ -41,7 +41,7 @@ pytestmark = [
     pytest.mark.cluster(servers=1, agents=2, lease_ms=20_000),
     pytest.mark.timeout(420),
 ]
-WORKERS = "/v1/services/w/workers"
+WORKERS = "/v1/services/w/keys"
 
 
 def to(key, **body):

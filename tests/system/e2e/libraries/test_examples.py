@@ -44,7 +44,7 @@ def deploy(cluster, name, runtime, extension, **fields):
 
 def call_key(cluster, name, body, status=200):
     service, key = name.split("/")
-    path = f"/v1/services/{service}/workers/{key}/call?timeout_ms=30000"
+    path = f"/v1/services/{service}/keys/{key}/call?timeout_ms=30000"
     return cluster.api("POST", path, body, status, timeout=60)
 
 
@@ -56,7 +56,7 @@ def test_the_examples_of_the_guide_work(cluster, runtime, extension):
     assert [call_key(cluster, "counter/a", 2) for _ in range(2)] == [2, 4]
 
     deploy(cluster, "bank", runtime, extension, may_call=["bank"])
-    cluster.api("PUT", "/v1/services/bank/workers/alice/state", b"100")
+    cluster.api("PUT", "/v1/services/bank/keys/alice/state", b"100")
     assert call_key(cluster, "bank/alice", {"to": "bob", "amount": 30}) == 70
     wait_until("bob has it", lambda: call_key(cluster, "bank/bob", {}) == 30)
     refused = call_key(cluster, "bank/alice", {"to": "bob", "amount": 71}, 422)
@@ -114,7 +114,7 @@ def test_npm_installs_the_javascript_library_and_its_types_fit_the_examples(modu
 @pytest.mark.timeout(120)
 def test_a_forbidden_message_is_refunded(cluster):
     deploy(cluster, "bank", "/usr/bin/python3", "py")
-    cluster.api("PUT", "/v1/services/bank/workers/alice/state", b"100")
+    cluster.api("PUT", "/v1/services/bank/keys/alice/state", b"100")
     assert call_key(cluster, "bank/alice", {"to": "bob", "amount": 30}) == 70
     wait_until("it is refunded", lambda: call_key(cluster, "bank/alice", {}) == 100)
 
@@ -169,7 +169,7 @@ def test_a_rollback_keeps_the_objects_that_a_waiting_handler_refers_to(cluster, 
     cluster.api("PUT", "/v1/services/aliasing", spec)
     expected = {"list": [{"n": 1}, {"n": 12}], "best": {"n": 3}}
     assert call_key(cluster, "aliasing/a", '"go"') == expected
-    assert cluster.api("GET", "/v1/services/aliasing/workers/a/state") == expected
+    assert cluster.api("GET", "/v1/services/aliasing/keys/a/state") == expected
 
 
 @pytest.mark.cluster(servers=1, agents=1)
@@ -182,6 +182,6 @@ def test_python_returns_the_refusal_of_a_call_that_was_never_awaited(cluster):
     )
     spec = {"command": ["/usr/bin/python3", "-c", code], "channel": True, "may_call": ["missing"]}
     cluster.api("PUT", "/v1/services/w", spec | {"count": "on_demand"})
-    cluster.api("POST", "/v1/services/w/workers/a/call", 1)
-    state = "/v1/services/w/workers/a/state"
+    cluster.api("POST", "/v1/services/w/keys/a/call", 1)
+    state = "/v1/services/w/keys/a/state"
     wait_until("it is back", lambda: cluster.get(state).json == "not_found")

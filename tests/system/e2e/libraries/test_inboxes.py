@@ -49,7 +49,7 @@ def deploy_rooms(cluster):
 
 
 def call(cluster, key, body, timeout_ms=90000, **options):
-    path = f"/v1/services/room/workers/{key}/call?timeout_ms={timeout_ms}"
+    path = f"/v1/services/room/keys/{key}/call?timeout_ms={timeout_ms}"
     return cluster.api("POST", path, body, timeout=100, **options)
 
 
@@ -59,7 +59,7 @@ def tell(cluster, sender, key, *bodies, size=0):
 
 def noted(cluster, key, what="heard"):
     """Does not wake the key."""
-    return cluster.api("GET", f"/v1/services/room/workers/{key}/state", status=(200, 404)).get(what)
+    return cluster.api("GET", f"/v1/services/room/keys/{key}/state", status=(200, 404)).get(what)
 
 
 def block(cluster, gates, key, sender="porter"):
@@ -80,7 +80,7 @@ def test_a_busy_inbox_makes_the_clients_of_its_sender_wait_even_while_that_sleep
 
     refusal = call(cluster, "alice", {"number": 9}, timeout_ms=300, status=429)
     assert "'room/slow', whose inbox is full" in refusal["detail"]
-    assert cluster.api("GET", "/v1/services/room/workers/alice")["asleep"]
+    assert cluster.api("GET", "/v1/services/room/keys/alice")["asleep"]
     call(cluster, "porter", {})  # its message was there before the inbox became busy
     with ThreadPoolExecutor() as pool:
         waiting = pool.submit(tell, cluster, "alice", "slow", {"number": 4})

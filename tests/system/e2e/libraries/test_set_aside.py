@@ -48,7 +48,7 @@ def deploy(cluster, name="room", repaired="/nonexistent", takes_back=True, **fie
 
 
 def call(cluster, key, body):
-    path = f"/v1/services/room/workers/{key}/call?timeout_ms=60000"
+    path = f"/v1/services/room/keys/{key}/call?timeout_ms=60000"
     return cluster.api("POST", path, body, timeout=90)
 
 
@@ -59,7 +59,7 @@ def tell(cluster, sender, key, *words, to="room"):
 
 def heard(cluster, key):
     """Does not wake the key."""
-    return cluster.api("GET", f"/v1/services/room/workers/{key}/state", status=(200, 404))
+    return cluster.api("GET", f"/v1/services/room/keys/{key}/state", status=(200, 404))
 
 
 def brood(cluster, *arguments, code=0):
@@ -83,7 +83,7 @@ def wait_set_aside(cluster, name, count=1):
 def put_to_sleep(cluster, *keys):
     for key in keys:
         brood(cluster, "stop", f"room/{key}")
-        assert cluster.api("GET", f"/v1/services/room/workers/{key}")["asleep"]
+        assert cluster.api("GET", f"/v1/services/room/keys/{key}")["asleep"]
 
 
 def test_a_poison_message_is_set_aside_and_goes_back_when_it_is_dropped(cluster):
@@ -109,7 +109,7 @@ def test_a_poison_message_is_set_aside_and_goes_back_when_it_is_dropped(cluster)
     cluster.api("POST", f"/v1/children/room/inbox/drop?id={poison['id']}", status=400)
     cluster.api("POST", "/v1/children/room%2Flobby/inbox/drop", status=400)
     assert cluster.api("POST", "/v1/children/room/inbox/drop?id=all&dry_run")["count"] == 1
-    assert cluster.api("GET", "/v1/services/room/workers/lobby")["asleep"]
+    assert cluster.api("GET", "/v1/services/room/keys/lobby")["asleep"]
 
     drop = "child", "inbox", "room/lobby", "--drop", poison["id"]
     assert brood(cluster, *drop) == "room/lobby: 1 message dropped\n"
@@ -177,7 +177,7 @@ def test_a_returned_message_that_nobody_handles_is_kept_until_it_is_retried_or_d
     deploy(cluster, "ledger")
     brood(cluster, "child", "inbox", "room/alice", "--drop", first["id"])
     brood(cluster, "child", "inbox", "room/alice", "--retry", second["id"])
-    state = "/v1/services/ledger/workers/books/state"
+    state = "/v1/services/ledger/keys/books/state"
     wait_until("it arrives", lambda: cluster.api("GET", state, status=(200, 404)) == ["second"])
     assert inbox(cluster, "room") == inbox(cluster, "ledger") == []
 
@@ -213,7 +213,7 @@ def test_an_uncaught_refusal_is_set_aside_unless_a_caller_learns_of_it(cluster, 
     gate = f"{cluster.directory}/gate"
     runner = ["node", "-e"] if language == "node" else ["/usr/bin/python3", "-c"]
     deploy(cluster, repaired=gate, command=[*runner, RELAYS[language]])
-    workers = "/v1/services/room/workers"
+    workers = "/v1/services/room/keys"
     cluster.api("POST", f"{workers}/hasty/messages", {}, status=202)
     wait_until("the first has called", lambda: len(inbox(cluster, "room")) == 1)
     cluster.api("POST", f"{workers}/hasty/call?timeout_ms=1000", {}, status=504)

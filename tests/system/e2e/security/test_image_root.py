@@ -148,8 +148,8 @@ def test_a_keys_files_are_those_at_the_data_path(cluster):
     shell(cluster, "notes/ann", "echo kept >/var/lib/notes/note")
     run(cluster, "stop", "notes/ann")
     archive = f"{cluster.directory}/ann.tar.zst"
-    run(cluster, "child", "files", "get", "notes/ann", archive)
-    run(cluster, "child", "files", "put", "notes/bob", archive)
+    run(cluster, "files", "get", "notes/ann", archive)
+    run(cluster, "files", "put", "notes/bob", archive)
     run(cluster, "start", "notes/bob")
     assert shell(cluster, "notes/bob", "cat /var/lib/notes/note") == "kept"
 

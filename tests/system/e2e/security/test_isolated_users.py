@@ -34,7 +34,7 @@ ENTRY = {
     "isolation": True,
     "update": {"stable_ms": 0},
 }
-ANN, BOB = "/v1/services/room/workers/ann", "/v1/services/room/workers/bob"
+ANN, BOB = "/v1/services/room/keys/ann", "/v1/services/room/keys/bob"
 APP = "/v1/names/app"
 FIRST_UID = 0x70000000
 STATE = [{"type": "state", "path": "tenants/${BROOD_NAME}"}]

@@ -178,14 +178,12 @@ def test_a_copy_runs_beside_the_original_and_touches_nothing_of_it(cluster):
             assert copy["name"] == "test-copy" and copy["cluster_id"] != original["cluster_id"]
             assert copy["ca"]["fingerprint"] != original["ca"]["fingerprint"]
             assert on(cluster, 3, "machine", "ls", "-o", "name").split() == ["n3"]
-            assert show(cluster, 3, "child", "show", "web")["state"] == "stopped"
+            assert show(cluster, 3, "show", "web")["state"] == "stopped"
             assert "stopped" in on(cluster, 3, "call", "notes/ann", 1, status=CONFLICT)
 
             assert_stays(
                 "nothing is placed",
-                lambda: all(
-                    each["node"] is None for each in show(cluster, 3, "child", "ls")["items"]
-                ),
+                lambda: all(each["node"] is None for each in show(cluster, 3, "ps")["items"]),
                 3,
             )
             assert "clock" not in cluster.programs["agent-n3"].log_text()

@@ -15,20 +15,20 @@ def new_key(model, dice):
     return target
 
 
-@operation(Kind.KEYS, "child files ls", "child files restore")
+@operation(Kind.KEYS, "files ls", "files restore")
 def restore_a_version(model, dice):
     target = dice.choice(QUICKLY_SAVED)
     yield Step(call("restore_version", target, dice.random()), avoids=[str(target)])
     yield from meanwhile(model, dice, BYSTANDERS & ~Kind.KEYS, 0.5)
 
 
-@operation(Kind.ALONE, "child files restore")
+@operation(Kind.ALONE, "files restore")
 def restore_to_a_time_and_undo_that(model, dice):
     target = Target(LEDGERS, "busy")
     yield Step(call("restore_to_now_and_undo", target), avoids=[str(target)])
 
 
-@operation(Kind.KEYS, "child files cp")
+@operation(Kind.KEYS, "files cp")
 def copy_a_key(model, dice):
     """Afterwards the two are independent, and a second copy must not overwrite anything."""
     source, target = dice.choice(QUICKLY_SAVED), new_key(model, dice)
@@ -38,7 +38,7 @@ def copy_a_key(model, dice):
     yield keys.delete(model, [target])
 
 
-@operation(Kind.KEYS, "child files get", "child files put")
+@operation(Kind.KEYS, "files get", "files put")
 def download_and_upload(model, dice):
     """The archive first creates a key, and later replaces what that key has written."""
     source, file = Target(LEDGERS, "busy"), model.unique("archive") + ".tar.zst"

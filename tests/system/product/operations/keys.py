@@ -216,7 +216,7 @@ def restart_and_stop_a_key(model, dice):
     yield Step(brood("stop", str(target)), avoids=[str(target)])
 
 
-@operation(Kind.KEYS, "child state set", "child state rm")
+@operation(Kind.KEYS, "state set", "state rm")
 def replace_a_state(model, dice):
     for count in dice.randrange(1000), None:
         target = Target(COUNTER, dice.choice(("busy", "sleeper1")))
