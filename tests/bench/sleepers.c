@@ -62,6 +62,14 @@ static void add_versions(const char *name, unsigned count)
     }
 }
 
+/* The service is created stopped, so that its first release ends without trying a key. Until then,
+ * every key would also have the record of a trial. */
+static void add_on_demand_service(void)
+{
+    submit(apply_manifest(MANIFEST, "web", "'on_demand','initial_state':'stopped'"));
+    submit(workload_request("{'kind':'start','names':['web']}"));
+}
+
 static void add_child(unsigned number, const struct kind *kind)
 {
     bool sleeps = kind->sleeps;
@@ -70,8 +78,9 @@ static void add_child(unsigned number, const struct kind *kind)
     g_autofree char *service = sleeps ? g_strdup("web") : g_strdup_printf("web%u", number / BATCH);
     g_autofree char *name = sleeps ? key_name(service, key) : replica_name(service, number % BATCH);
     if (number % BATCH == 0) submit(register_node(node, node, "boot"));
-    if (sleeps ? number == 0 : number % BATCH == 0)
-        submit(apply_manifest(MANIFEST, service, sleeps ? "'on_demand'" : G_STRINGIFY(BATCH)));
+    if (sleeps && number == 0) add_on_demand_service();
+    if (!sleeps && number % BATCH == 0)
+        submit(apply_manifest(MANIFEST, service, G_STRINGIFY(BATCH)));
     if (sleeps) submit(key_request(key, false));
     submit(assign(state, name, node));
     submit(report(state, name, BROOD__CHILD_STATE__RUNNING, false));
