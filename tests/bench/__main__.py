@@ -38,6 +38,7 @@ from tests.bench import raft_figures  # noqa: F401
 from tests.bench import rollout_figures  # noqa: F401
 from tests.bench import schedule_figures  # noqa: F401
 from tests.bench import read_figures  # noqa: F401
+from tests.bench import readme_figures  # noqa: F401
 from tests.bench import secured_figures  # noqa: F401
 from tests.bench import service_figures  # noqa: F401
 from tests.bench import snapshot_figures  # noqa: F401
