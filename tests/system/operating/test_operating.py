@@ -419,12 +419,24 @@ def test_the_commands_of_the_page_work(options, directory, page):
     assert passed, f"the commands of {page} failed; see the captured output"
 
 
+LEAVES_NO_PROCESS = r"""
+has_process() { grep -qsz "^BROOD_DATA_DIR=$PWD/.brood/agent-\1/" /proc/[0-9]*/environ; }
+has_process
+\g<0>
+if has_process; then echo "a child of the lost node is still running" >&2; exit 1; fi
+"""
+
+
 @pytest.mark.basic
 @pytest.mark.timeout(300)
 def test_the_examples_of_the_readme_work_for_an_ordinary_user(options, directory, network):
     """The ports differ, because the cluster of ./quickstart may be running. The source and the
-    build may be private, so the user gets copies."""
+    build may be private, so the user gets copies. The reader pauses so long before each `exec` that
+    the key sleeps."""
     port, script = free_port(), DEV + script_of((ROOT / "README.md").read_text("utf-8"))
+    script = re.sub(r"^.*brood exec (\S+)", r"brood stop \1\n\g<0>", script, flags=re.M)
+    script, losses = re.subn(r"^lose (\S+)$", LEAVES_NO_PROCESS, script, flags=re.M)
+    assert losses == 2
     script = script.replace("4700", str(port)).replace("4703", str(port + 3))
     os.mkdir(f"{directory}/build")
     for program in ("", "-warden", "-runner", "-unpack"):
@@ -436,4 +448,6 @@ def test_the_examples_of_the_readme_work_for_an_ordinary_user(options, directory
     if os.geteuid() == 0:
         run("chown", "-R", "nobody", directory)
         user = {"user": "nobody", "group": pwd.getpwnam("nobody").pw_gid, "extra_groups": []}
-    run("bash", "-euc", script, cwd=directory, env=environment, **user)
+    printed = run("bash", "-euc", script, cwd=directory, env=environment, **user)
+    nodes, pids = zip(*re.findall(r'{"name":"hello","node":"(\w+)".*?"pid":(\d+)', printed))
+    assert nodes[0] == nodes[1] != nodes[2] and len(set(pids)) == 3, printed
