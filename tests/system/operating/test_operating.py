@@ -19,7 +19,7 @@ import time
 
 import pytest
 
-from tests.lib.harness import ROOT, free_port, remark, run, wait_until
+from tests.lib.harness import ROOT, call, free_port, remark, run, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.operating import stand_ins
 from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
@@ -448,6 +448,6 @@ def test_the_examples_of_the_readme_work_for_an_ordinary_user(options, directory
     if os.geteuid() == 0:
         run("chown", "-R", "nobody", directory)
         user = {"user": "nobody", "group": pwd.getpwnam("nobody").pw_gid, "extra_groups": []}
-    printed = run("bash", "-euc", script, cwd=directory, env=environment, **user)
+    printed = call("bash", "-euc", script, cwd=directory, env=environment, **user)
     nodes, pids = zip(*re.findall(r'{"name":"hello","node":"(\w+)".*?"pid":(\d+)', printed))
     assert nodes[0] == nodes[1] != nodes[2] and len(set(pids)) == 3, printed
