@@ -102,6 +102,8 @@ bool route_can_follow(const struct route *route)
 /* ------------------------------------------------------------------ when no route matches */
 
 #define ON_WORKLOADS "POST /v1/workloads with {\"verb\": VERB, \"names\": [NAME]}"
+#define LIST_KEYS "GET /v1/services/SERVICE/keys"
+#define ONE_KEY "/v1/services/SERVICE/keys/KEY"
 #define SET_SECRETS "PATCH /v1/applications/NAME/secrets"
 
 /* Paths that users know from other APIs. */
@@ -123,7 +125,28 @@ static const struct {
     {"/v1/{kind}/{name}/status", "GET /v1/status?about=NAME"},
     {"/v1/{kind}/{name}/releases", "GET /v1/applications/NAME/releases"},
     {"/v1/{kind}/{name}/rollback", "POST /v1/applications/NAME/rollback"},
-    {"/v1/services/{name}/keys", "GET /v1/services/NAME/keys"},
+    {"/v1/status/leader", "GET /v1/cluster"},
+    {"/v1/status/peers", "GET /v1/cluster"},
+    {"/v1/cluster/leader", "GET /v1/cluster"},
+    {"/v1/nodes/{name}/children", "GET /v1/children?node=NAME"},
+    {"/v1/leader", "GET /v1/cluster"},
+    {"/v1/servers", "GET /v1/cluster"},
+    {"/v1/members", "GET /v1/cluster"},
+    {"/v1/agent/members", "GET /v1/cluster"},
+    {"/v1/version", "GET /v1/cluster"},
+    {"/v1/metrics", "GET /metrics"},
+    {"/v1/allocations", "GET /v1/children"},
+    {"/v1/containers", "GET /v1/children"},
+    {"/v1/processes", "GET /v1/children"},
+    {"/v1/releases", "GET /v1/applications/NAME/releases"},
+    {"/v1/keys", LIST_KEYS},
+    {"/v1/workers", LIST_KEYS},
+    {"/v1/keys/{key}", ONE_KEY},
+    {"/v1/keys/{service}/{key}", ONE_KEY},
+    {"/v1/services/{name}/workers", LIST_KEYS},
+    {"/v1/services/{name}/workers/{key}", ONE_KEY},
+    {"/v1/services/{name}/replicas", "GET /v1/children?service=NAME"},
+    {"/v1/services/{name}/children", "GET /v1/children?service=NAME"},
     {"/v1/services/{name}/start", ON_WORKLOADS},
     {"/v1/services/{name}/stop", ON_WORKLOADS},
     {"/v1/services/{name}/restart", ON_WORKLOADS},
@@ -160,6 +183,35 @@ static const char *guess_route(const struct route_list *routes, const struct tar
     return NULL;
 }
 
+/* Lists the last words of the routes that differ from the target only in that word. For g_free. */
+static char *list_siblings(const struct route_list *routes, const struct target *target)
+{
+    g_autoptr(GPtrArray) words = g_ptr_array_new();
+    struct target sibling = *target;
+    EACH_IN (const struct route, row, routes->rows, routes->count) {
+        const char *arguments[TARGET_ARGUMENTS];
+        char *word = strrchr(row->pattern, '/') + 1;
+        sibling.segments[sibling.segment_count - 1] = word;
+        if (target_matches(&sibling, row->pattern, arguments) &&
+            !g_ptr_array_find_with_equal_func(words, word, g_str_equal, NULL))
+            g_ptr_array_add(words, word);
+    }
+    if (words->len == 0) return NULL;
+    g_ptr_array_add(words, NULL);
+    return g_strjoinv(", ", (char **)words->pdata);
+}
+
+/* Whether the target has one more word after what looks like the path of a key. */
+static bool is_below_key(const struct target *target)
+{
+    const char *arguments[TARGET_ARGUMENTS];
+    struct target parent = *target;
+    if (parent.segment_count > 0) parent.segment_count--;
+    return target_matches(&parent, "/v1/services/{name}/keys/{key}", arguments) ||
+           target_matches(&parent, "/v1/services/{name}/workers/{key}", arguments) ||
+           target_matches(&parent, "/v1/children/{service}/{key}", arguments);
+}
+
 bool route_advice_not_found(const struct route_list *routes, const struct target *target,
                             const char *raw, struct fault *fault)
 {
@@ -167,6 +219,20 @@ bool route_advice_not_found(const struct route_list *routes, const struct target
     if (meant != NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; use %s", raw,
                          meant);
+    if (is_below_key(target))
+        return fault_set(fault, FAULT_NOT_FOUND, "",
+                         "route '%.100s' not found; a key has the routes of a child, such as "
+                         "/v1/children/SERVICE%%2FKEY/logs, /files, /state, /exec and /restart",
+                         raw);
+    /* Directly below /v1, there are too many. */
+    g_autofree char *siblings = target->segment_count > 2 ? list_siblings(routes, target) : NULL;
+    if (siblings != NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, "",
+                         "route '%.100s' not found; its last part can be one of: %s%s", raw,
+                         siblings,
+                         strcmp(target->segments[1], "children") == 0
+                             ? ". The name of a key is written SERVICE%2FKEY"
+                             : "");
     return fault_set(fault, FAULT_NOT_FOUND, "",
                      "route '%.100s' not found; GET /v1 lists the main paths, and /openapi.json "
                      "describes all of them",

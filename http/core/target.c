@@ -34,14 +34,15 @@ static bool parse_path(char *path, struct target *target, struct fault *fault)
         char *slash = strchr(segment, '/');
         if (slash != NULL) *slash = '\0';
         if (target->segment_count == TARGET_SEGMENTS)
-            return fault_set(fault, FAULT_NOT_FOUND, "", "route not found");
+            return fault_set(fault, FAULT_NOT_FOUND, "",
+                             "route not found; /openapi.json describes all routes");
         if (!decode(segment, false)) {
             return fault_set(fault, FAULT_INVALID, "",
                              "the path has an invalid percent-escape or is not valid UTF-8");
         }
         if (strchr(segment, '/') != NULL && !may_have_slash(target))
             return fault_set(fault, FAULT_INVALID, "",
-                             "invalid name '%.200s': this request does not apply to a worker, and "
+                             "invalid name '%.200s': this request does not apply to a key, and "
                              "no other name contains '/'",
                              segment);
         target->segments[target->segment_count++] = segment;
