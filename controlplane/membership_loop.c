@@ -46,7 +46,8 @@ static void read_members(const struct raft_node *node, struct members *members)
         members->servers[servers] = (struct membership_server){.id = server->id,
                                                                .awaited = server->awaited,
                                                                .leaving = server->leaving,
-                                                               .replaces = server->replaces};
+                                                               .replaces = server->replaces,
+                                                               .machine = server->machine};
     }
     for (; peers < PEERS_MAX && raft_node_peer(node, peers, &peer); peers++) {
         members->peers[peers] = (struct membership_peer){.id = peer.id,

@@ -11,6 +11,7 @@
 #include "lib/model/limits.h"
 #include "lib/model/message_check.h"
 #include "raft_fsm/commands/command_table.h"
+#include "raft_fsm/store/machines.h"
 #include <pthread.h>
 #include <sys/random.h>
 
@@ -277,16 +278,16 @@ static bool decide_precheck(const struct proposals *proposals, struct operation 
     if (raft_node_commit_raft_index(proposals->node) < precheck->raft_index) return false;
     if (!admit_server(proposals, precheck)) return true;
     uint64_t id = removed_server(precheck);
-    const Brood__ServerRecord *server = state_find_server(raft_node_state(proposals->node), id);
+    const struct state *state = raft_node_state(proposals->node);
+    const Brood__ServerRecord *server = state_find_server(state, id);
     if (server == NULL || server->leaving) return true; /* nothing more is removed */
     uint64_t awaited = membership_loop_awaited_voter(proposals->node, id, precheck->raft_index);
     if (awaited == 0) return true;
     if (clock_boot_ms() < precheck->queued_ms + PRECHECK_TIMEOUT_MS) return false;
-    fault_set(
-        &precheck->result.fault, FAULT_CONFLICT, "",
-        "cannot remove server %" G_GUINT64_FORMAT " yet: the quorum would then require server "
-        "%" G_GUINT64_FORMAT ", which is down or still catching up; try again when it is ready",
-        id, awaited);
+    fault_set(&precheck->result.fault, FAULT_CONFLICT, "",
+              "cannot remove %s yet: the quorum would then require %s, which is down or still "
+              "catching up; try again when it is ready",
+              state_server_label(state, id).text, state_server_label(state, awaited).text);
     precheck->result.fault.retryable = true;
     return true;
 }

@@ -113,8 +113,8 @@ void follower_problems_find(struct problem_list *list, const struct follower_fac
 {
     if (!facts->reachable) {
         Brood__ClusterProblem *problem = problem_raise_server(
-            list, PROBLEM_SERVER_UNREACHABLE, facts->id, "this %s does not respond%s%s",
-            facts->role, facts->refusal[0] != '\0' ? ": " : "", facts->refusal);
+            list, PROBLEM_SERVER_UNREACHABLE, facts->id, "does not respond to the leader%s%s",
+            facts->refusal[0] != '\0' ? ": " : "", facts->refusal);
         if (facts->machine != NULL)
             problem_advise(problem,
                            "start the server on %s, and check that its Raft port is open; if the "
@@ -165,7 +165,8 @@ static void evaluate_secrets_keys(struct problem_list *list, const struct state 
         } else if (usual != NULL && seals_differently(state, server, usual)) {
             g_autofree char *others = server_describe_keys(usual);
             problem_raise_server(list, PROBLEM_SECRETS_KEYS_DIFFER, server->id,
-                                 "has %s, but server %" PRIu64 " has %s", keys, usual->id, others);
+                                 "has %s, but %s has %s", keys,
+                                 state_server_label(state, usual->id).text, others);
         }
     }
 }
@@ -302,8 +303,8 @@ static void evaluate_nodes(struct problem_list *list, const struct state *state,
         if (!is_local && node->registration->containment == BROOD__CONTAINMENT__WEAK &&
             state_node_child_count(state, node->name) > 0)
             problem_raise(list, PROBLEM_WEAK_CONTAINMENT, node->name,
-                          "containment is weak: without cgroups, a process that leaves its session "
-                          "can survive a stop or a failover");
+                          "has no cgroups, so a process that detaches itself can survive a stop or "
+                          "a failover");
     }
 }
 

@@ -37,8 +37,8 @@ struct follower_facts {
     uint64_t id;
     const char *machine; /* its name; NULL if the server has no record */
     bool reachable, catching_up;
-    const char *role, *refusal; /* as in struct server_peer */
-    const GPtrArray *problems;  /* those that it has reported; NULL: there is no recent report */
+    const char *refusal;       /* as in struct server_peer */
+    const GPtrArray *problems; /* those that it has reported; NULL: there is no recent report */
     uint64_t round_trip_ms;
     int64_t clock_skew_ms; /* how far its time of day is ahead of the leader's */
 };

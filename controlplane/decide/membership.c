@@ -1,5 +1,6 @@
 #include "controlplane/decide/membership.h"
 #include "lib/base/each.h"
+#include "raft_fsm/store/machines.h"
 #include <glib.h>
 
 static const struct membership_peer *find_peer(const struct membership_view *view, uint64_t id)
@@ -14,6 +15,12 @@ static const struct membership_server *find_server(const struct membership_view 
     for (size_t i = 0; i < view->server_count; i++)
         if (view->servers[i].id == id) return &view->servers[i];
     return NULL;
+}
+
+static struct server_label label_of(const struct membership_view *view, uint64_t id)
+{
+    const struct membership_server *server = find_server(view, id);
+    return server_label(id, server != NULL ? server->machine : NULL);
 }
 
 static bool is_leaving(const struct membership_view *view, uint64_t id)
@@ -185,19 +192,17 @@ static bool is_quiet(const struct membership_view *view, uint64_t but, bool remo
         if (server->leaving && !keeps_quorum(view, server->id)) continue;
         if (server->leaving) {
             fault_set(fault, FAULT_CONFLICT, "",
-                      "server %" G_GUINT64_FORMAT
-                      " is being removed; only one membership change can be in progress",
-                      server->id);
+                      "%s is being removed; only one membership change can be in progress",
+                      label_of(view, server->id).text);
         } else if (!server->awaited && !is_voter(view, server->id) && !removes_silent) {
             const struct membership_peer *peer = find_peer(view, server->id);
             bool silent = peer != NULL && peer->role == MEMBERSHIP_STANDBY && !peer->reachable;
             fault_set(fault, FAULT_CONFLICT, "",
-                      silent ? "server %" G_GUINT64_FORMAT
-                               " is being added but does not respond; start it or remove it before "
-                               "another membership change"
-                             : "server %" G_GUINT64_FORMAT
-                               " is being added; only one membership change can be in progress",
-                      server->id);
+                      silent
+                          ? "%s is being added but does not respond; start it or remove it before "
+                            "another membership change"
+                          : "%s is being added; only one membership change can be in progress",
+                      label_of(view, server->id).text);
         } else {
             continue;
         }
@@ -221,9 +226,8 @@ bool membership_may_add(const struct membership_view *view, uint64_t id, struct 
     if (!is_quiet(view, id, false, fault)) return false;
     if (silent == 0) return true;
     fault_set(fault, FAULT_CONFLICT, "",
-              "server %" G_GUINT64_FORMAT
-              " does not respond; start it or remove it before adding another server",
-              silent);
+              "%s does not respond; start it or remove it before adding another server",
+              label_of(view, silent).text);
     fault->retryable = true;
     return false;
 }
@@ -236,15 +240,13 @@ bool membership_may_remove(const struct membership_view *view, uint64_t id, stru
     if (!is_quiet(view, id, is_silent_voter(view, id), fault)) return false;
     if (peer == NULL || peer->role != MEMBERSHIP_VOTER || keeps_quorum(view, id)) return true;
     if (voters == 0) {
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "server %" G_GUINT64_FORMAT " is the only voter and cannot be removed",
-                         id);
+        return fault_set(fault, FAULT_CONFLICT, "", "%s is the only voter and cannot be removed",
+                         label_of(view, id).text);
     }
-    return fault_set(
-        fault, FAULT_CONFLICT, "",
-        "removing server %" G_GUINT64_FORMAT
-        " would lose the quorum: only %u of %u remaining voters would be reachable (%u required)",
-        id, live, voters, voters / 2 + 1);
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "removing %s would lose the quorum: only %u of %u remaining voters would be "
+                     "reachable (%u required)",
+                     label_of(view, id).text, live, voters, voters / 2 + 1);
 }
 
 /* The replaced server is effectively dead, so this checks whether it may be removed. */
@@ -257,8 +259,7 @@ bool membership_may_replace(const struct membership_view *view, uint64_t id, uin
     if (there != NULL && !there->awaited) return true;
     if (replaces == view->self) {
         return fault_set(fault, FAULT_CONFLICT, "/replaces",
-                         "server %" G_GUINT64_FORMAT " is the leader and cannot be replaced",
-                         replaces);
+                         "%s is the leader and cannot be replaced", label_of(view, replaces).text);
     }
     if (membership_may_remove(view, replaces, fault)) return true;
     fault->retryable = true; /* others may respond later */

@@ -25,7 +25,8 @@ enum membership_role { MEMBERSHIP_SPARE, MEMBERSHIP_STANDBY, MEMBERSHIP_VOTER };
 struct membership_server {
     uint64_t id;
     bool awaited, leaving;
-    uint64_t replaces; /* the server with its address, which must go first; or 0 */
+    uint64_t replaces;   /* the server with its address, which must go first; or 0 */
+    const char *machine; /* borrowed from the state; NULL if it has no name */
 };
 
 /* A server as Raft knows it. */

@@ -3,7 +3,8 @@
  *     ROW(CODE, SEVERITY, SUBJECT_TYPE, title, advice)
  *
  * In the advice, {} stands for the subject. Problems of one severity are listed in the order of the
- * rows. `make update-api-docs` generates docs/reference/problems.md from this file.
+ * rows, so the more serious come first. `make update-api-docs` generates
+ * docs/reference/problems.md from this file.
  *
  * There is no include guard: define ROW, include the file, and undefine ROW. */
 
@@ -26,6 +27,16 @@ ROW(RECOVERY_AWAITS_STORE, ERROR, CLUSTER, "The recovery is waiting for the stor
     "make sure that the servers have the secrets key and can reach the bucket; if the bucket is "
     "lost for good, select the servers' disks with 'brood cluster set --files-store'")
 
+/* Data may be lost. */
+ROW(VERSIONS_LOST, ERROR, SERVER, "Saved or pushed files are missing or damaged",
+    "put the objects back from a backup, restore an earlier version of those files, or push the "
+    "blob again")
+ROW(SAVE_FAILED, ERROR, CHILD, "A child's files could not be saved",
+    "fix the cause, and keep its node; the node repeats the save")
+ROW(CHILD_INCIDENT, WARNING, CHILD,
+    "A child has recently lost state, files or part of its work, or failed to sleep or stop",
+    "brood logs {}")
+
 /* Workloads. */
 ROW(SUPERVISOR_FAILED, ERROR, APPLICATION, "An application has stopped its children",
     "fix the cause, then start the application's children")
@@ -40,8 +51,6 @@ ROW(CHILD_STUCK, ERROR, CHILD, "A child has not stopped in time",
 ROW(DATA_UNAVAILABLE, ERROR, CHILD, "A child is waiting for its data",
     "bring its node or disk back; use --rebind only if the data is lost, or you have copied or "
     "restored it")
-ROW(SAVE_FAILED, ERROR, CHILD, "A child's files could not be saved",
-    "fix the cause, and keep its node; the node repeats the save")
 ROW(MESSAGES_SET_ASIDE, ERROR, SERVICE, "Messages are set aside, because they were not handled",
     "brood child inbox {}")
 ROW(JOB_FAILED, ERROR, CHILD, "A scheduled job has failed", "brood job dismiss {}")
@@ -78,12 +87,9 @@ ROW(MESSAGES_WAITING, WARNING, SERVICE, "Messages wait for a child that does not
 ROW(INBOX_FULL, WARNING, CHILD, "A sender is held back by a full inbox",
     "repair or start the recipient")
 ROW(CHILD_DELAYED, WARNING, CHILD, "A child has been waiting for a long time", "brood show {}")
-ROW(CHILD_INCIDENT, WARNING, CHILD,
-    "A child has recently lost state, files or part of its work, or failed to sleep or stop",
-    "brood logs {}")
 ROW(STORAGE_UNDECLARED, WARNING, CHILD, "A state directory seems to be on shared storage",
     "set 'shared: true' for the directory")
-ROW(WORKERS_FAILED, WARNING, SERVICE, "Workers were recently put to sleep after failing",
+ROW(WORKERS_FAILED, WARNING, SERVICE, "Keys were recently put to sleep after failing",
     "fix the cause; the next request for a key tries again")
 ROW(RELEASE_WRITES_KEPT, WARNING, NAME, "Data from a recently withdrawn release remains",
     "check that the present release can use the data")
@@ -106,6 +112,15 @@ ROW(RELEASE_WRITES_UNDONE, INFO, NAME, "Data was recently put back to before a r
 ROW(PROMOTION_AWAITED, INFO, ROLLOUT, "A rollout awaits promotion", "brood rollout ls")
 ROW(ROLLOUT_WAITING, INFO, ROLLOUT, "An operator has paused a rollout", "brood rollout ls")
 
+/* Nodes that are out of contact. */
+ROW(LEASE_UNCONFIRMED, ERROR, NODE, "Too few witnesses confirm that a lease has expired",
+    "bring the node back; if the machine is off, run 'brood node confirm-dead {}'")
+ROW(LEASE_EXTENDED, ERROR, NODE, "Only witnesses extend a node's lease",
+    "restore the node's access to the servers, or stop its agent")
+ROW(NODE_LOST, ERROR, NODE, "A node is lost",
+    "restart the node's agent; if the node is permanently gone, run: brood machine rm {}")
+ROW(NODE_SILENT, ERROR, NODE, "A node is silent", "check the node's machine, network and agent")
+
 /* Servers. */
 ROW(SERVER_FAILED, ERROR, SERVER, "A server's disk has failed",
     "check the server's disk; the server restarts when the disk works again")
@@ -123,9 +138,6 @@ ROW(CATCHING_UP, ERROR, SERVER, "A server is catching up",
 ROW(BUCKET_FAILING, ERROR, SERVER, "The bucket for saved files is failing",
     "check the bucket's server and the network; 'brood cluster set --files-store' changes the "
     "credentials or the store")
-ROW(VERSIONS_LOST, ERROR, SERVER, "Saved or pushed files are missing or damaged",
-    "put the objects back from a backup, restore an earlier version of those files, or push the "
-    "blob again")
 ROW(OLD_VERSIONS_LOST, WARNING, SERVER, "Earlier versions of saved files are missing or damaged",
     "the newest versions are sound; put the objects back from a backup if you need the others")
 ROW(SERVER_COPYING, WARNING, SERVER, "A server is still copying saved or pushed files",
@@ -206,13 +218,6 @@ ROW(TOKENS_UNCONFIRMED, WARNING, CLUSTER, "Tokens from before the recovery are s
     "the backup, and run 'brood token confirm'")
 
 /* Nodes. */
-ROW(LEASE_UNCONFIRMED, ERROR, NODE, "Too few witnesses confirm that a lease has expired",
-    "bring the node back; if the machine is off, run 'brood node confirm-dead {}'")
-ROW(LEASE_EXTENDED, ERROR, NODE, "Only witnesses extend a node's lease",
-    "restore the node's access to the servers, or stop its agent")
-ROW(NODE_SILENT, ERROR, NODE, "A node is silent", "check the node's machine, network and agent")
-ROW(NODE_LOST, ERROR, NODE, "A node is lost",
-    "restart the node's agent; if the node is permanently gone, run: brood machine rm {}")
 ROW(NODE_REFUSED, WARNING, NODE, "The servers refuse a node's agent",
     "correct the cause, or stop the agent if the machine should not return")
 ROW(AGENT_WAITS, ERROR, NODE, "An agent is blocked", "check the node's disk and its agent's log")
@@ -234,7 +239,7 @@ ROW(RECOVERY_DELAYED, WARNING, CLUSTER, "The recovery is waiting for long leases
     "wait; neither witnesses nor confirm-dead shorten this time")
 ROW(LONG_LEASE, WARNING, NODE, "A failover is waiting for an earlier lease to expire",
     "if the machine is off, run 'brood node confirm-dead {}'")
-ROW(RECENT_FENCES, WARNING, NODE, "A node has recently fenced children",
+ROW(RECENT_FENCES, WARNING, NODE, "A node has recently stopped children for lack of a lease",
     "check the network and the agent's log")
 ROW(NODE_CLOCK_SKEW, WARNING, NODE, "A node's clock differs from the leader's",
     "check the time synchronization on this node and on the leader")

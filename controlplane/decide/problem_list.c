@@ -161,6 +161,19 @@ Brood__ClusterProblem *problem_raise_child(struct problem_list *list, enum probl
     return add(list, code, child->spec->service, child->name, named);
 }
 
+void problem_list_name_servers(struct problem_list *list, const struct state *state)
+{
+    EACH_SERVER (server, state) {
+        if (server->machine == NULL) continue;
+        g_autofree char *prefix = g_strdup_printf("server/%" G_GUINT64_FORMAT "/", server->id);
+        EACH_POINTER (const struct entry, entry, list->entries) {
+            if (!g_str_has_prefix(entry->problem->id, prefix)) continue;
+            g_free(entry->problem->subject);
+            entry->problem->subject = g_strdup(server->machine);
+        }
+    }
+}
+
 void problem_advise(Brood__ClusterProblem *problem, const char *format, ...)
 {
     if (problem == NULL) return;

@@ -52,6 +52,10 @@ Brood__ClusterProblem *problem_raise_service(struct problem_list *list, enum pro
 /* Adds a copy of a problem that another server has raised, even if its code is unknown here. */
 void problem_list_add(struct problem_list *list, const Brood__ClusterProblem *problem);
 
+/* Gives each problem of a server the name of its machine as its subject. The id of the problem
+ * keeps the server's id, as does the subject of a server that has no name. */
+void problem_list_name_servers(struct problem_list *list, const struct state *state);
+
 /* Replaces the advice from the table. Accepts NULL. */
 G_GNUC_PRINTF(2, 3) void problem_advise(Brood__ClusterProblem *problem, const char *format, ...);
 /* Names a child that the problem affects. Accepts a NULL problem. */

@@ -184,8 +184,7 @@ static void evaluate_failed_keys(const struct workload *service, struct problem_
         service_total_failure(search->state, service->name, search->now_ms);
     if (key != NULL) {
         problem_raise(search->list, PROBLEM_WORKERS_DOWN, service->name,
-                      "every key has failed; the last worker was %s: %s", key->name,
-                      key_failure(key));
+                      "every key has failed; the last was %s: %s", key->name, key_failure(key));
         return;
     }
     const Brood__FailingChild *trial = service_failed_trial(search->state, service->name);

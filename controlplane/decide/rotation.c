@@ -2,6 +2,7 @@
 #include "lib/base/message.h"
 #include "lib/model/limits.h"
 #include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/tokens.h"
 
@@ -45,7 +46,7 @@ static void add_pending(GPtrArray *names, const struct state *state,
     for (size_t i = 0; i < state_server_count(state); i++) {
         uint64_t id = state_server(state, i)->id;
         if (facts->server_version(id, facts->data) < wanted)
-            g_ptr_array_add(names, g_strdup_printf("server %" G_GUINT64_FORMAT, id));
+            g_ptr_array_add(names, g_strdup(state_server_label(state, id).text));
     }
     /* An absent node is not awaited, because its key obtains a certificate from any later CA. */
     EACH_NODE (node, state, NULL) {

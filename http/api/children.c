@@ -272,7 +272,7 @@ void children_respond_written(struct request *request, unsigned status,
                               const struct apply_result *result)
 {
     if (result->child == NULL) { /* a repeated request, whose child was removed since */
-        response_problem(request, FAULT_NOT_FOUND, "", "child '%s' no longer exists",
+        response_problem(request, FAULT_NOT_FOUND, "", "'%s' no longer exists",
                          request->arguments[0]);
     } else {
         struct child_view view =
@@ -392,8 +392,8 @@ static void create_done(struct request *request, struct apply_result *result)
     if (request->dry_run) {
         put_done(request, result);
     } else if (result->child == NULL) { /* a repeated request, whose child was removed since */
-        response_problem(request, FAULT_NOT_FOUND, "",
-                         "child '%s' was started, but no longer exists", request->arguments[0]);
+        response_problem(request, FAULT_NOT_FOUND, "", "'%s' was started, but no longer exists",
+                         request->arguments[0]);
     } else {
         respond_written(request, MHD_HTTP_CREATED, result);
     }

@@ -107,6 +107,7 @@ void cluster_get(struct request *request)
     authority_describe(cluster, thread, state);
     struct problem_list *list = problem_list_new(request->caller.rules);
     problems_add_own(list, thread, state);
+    problem_list_name_servers(list, state);
     request_read_unlock(request);
     message_autofree Brood__ClusterProblems *own = problem_list_finish(list, SEVERITY(INFO));
     EACH_REPEATED (const Brood__ClusterProblem, problem, own, items)

@@ -8,6 +8,7 @@
 #include "lib/model/outcome.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/era.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
 
 #define WARNINGS_MAX 20
@@ -29,7 +30,8 @@ static void record_missing(Brood__Verdict *verdict, const char *place, bool is_u
     }
 }
 
-static void evaluate_servers(struct http_thread *thread, uint64_t index, Brood__Verdict *verdict)
+static void evaluate_servers(struct http_thread *thread, const struct state *state, uint64_t index,
+                             Brood__Verdict *verdict)
 {
     struct server_peer peers[PEERS_MAX];
     size_t count = server_status_peers(thread->plane->status, peers, PEERS_MAX);
@@ -39,9 +41,8 @@ static void evaluate_servers(struct http_thread *thread, uint64_t index, Brood__
         if (peer->id == thread->status.id) continue;
         struct peer_report *report =
             peer_reports_get(thread->plane->peer_reports, peer->id, clock_boot_ms());
-        g_autofree char *place = g_strdup_printf("server %" G_GUINT64_FORMAT, peer->id);
         if (report == NULL || report->erased_index < index)
-            record_missing(verdict, place, !peer->is_down);
+            record_missing(verdict, state_server_label(state, peer->id).text, !peer->is_down);
         g_clear_pointer(&report, peer_report_unref);
     }
 }
@@ -72,6 +73,6 @@ void erasure_evaluate(struct http_thread *thread, const struct state *state, uin
         MESSAGE_APPEND(verdict, warnings, g_strdup("the previous bucket is not emptied"));
     if (has_bucket && object_store_erased_index(thread->server->objects, true) < index)
         record_missing(verdict, "the bucket", !settings->is_failing);
-    evaluate_servers(thread, index, verdict);
+    evaluate_servers(thread, state, index, verdict);
     evaluate_nodes(thread, state, index, verdict);
 }

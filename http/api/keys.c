@@ -18,7 +18,7 @@ static bool check_service(const struct request *request, const struct state *sta
     if (workload == NULL) return state_no_workload(state, name, fault);
     if (workload->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has no workers: its count is not 'on_demand'", name);
+                         "'%s' has no keys: its count is not 'on_demand'", name);
     return access_service(request->caller.rules, (Brood__Rule__Right)request->route->right,
                           workload, fault);
 }
@@ -33,8 +33,7 @@ struct child_record *keys_find(const struct request *request, const struct state
     g_autoptr(child_scope) worker = state_child_or_sleeper(state, name);
     if (worker != NULL && !worker->removing && g_strcmp0(child_key(worker), key) == 0)
         return g_steal_pointer(&worker);
-    fault_set(fault, FAULT_NOT_FOUND, "", "the service '%s' has no worker with the key '%s'",
-              service, key);
+    fault_set(fault, FAULT_NOT_FOUND, "", "key '%s/%s' not found", service, key);
     return NULL;
 }
 

@@ -518,8 +518,7 @@ void logs_get(struct request *request)
         response_problem(request, FAULT_NOT_FOUND, "/node", "node '%s' not found", query->node);
     else if (child == NULL)
         response_problem(request, FAULT_NOT_FOUND, "",
-                         "child '%s' not found; if it was removed, specify the node that ran it",
-                         name);
+                         "'%s' not found; if it was removed, specify the node that ran it", name);
     else
         response_problem(request, FAULT_CONFLICT, "",
                          "'%s' has no output: it has not run on any known node", name);

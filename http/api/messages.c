@@ -343,7 +343,7 @@ static void set_absent(struct recipient *recipient, const struct state *state, c
         detail = "the worker has not been started yet";
     } else if (state_sleeper(state, name) != NULL) {
         code = FAULT_CONFLICT;
-        detail = "the worker is asleep; a request for its key wakes it";
+        detail = "the key is asleep; a request wakes it";
     } else if (recipient->delivery->maybe_behind) {
         code = FAULT_NO_LEADER;
         detail = "the name is unknown to this server, which cannot reach a leader";

@@ -5,6 +5,11 @@
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/workloads.h"
 
+static bool is_key(const struct selection *about)
+{
+    return about->kind == SELECTS(CHILD) && strchr(about->name, '/') != NULL;
+}
+
 bool name_filter_read(struct request *request, enum about_need need)
 {
     const char *text = request_parameter(request, "about");
@@ -18,8 +23,9 @@ bool name_filter_read(struct request *request, enum about_need need)
     if (selection_check_unambiguous(request->about, &fault) &&
         selection_is_readable(request->about, state, request->caller.rules, &fault) &&
         need != ABOUT_HISTORY && !selection_exists(request->about, state))
-        fault_set(&fault, FAULT_NOT_FOUND, "",
-                  "service, child, rollout, application or node '%s' not found", text);
+        fault_set(&fault, FAULT_NOT_FOUND, "", "%s '%s' not found",
+                  is_key(request->about) ? "key" : "service, child, rollout, application or node",
+                  text);
     request_read_unlock(request);
     if (fault.code == FAULT_NONE) return true;
     return response_fault(request, &fault);

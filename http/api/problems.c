@@ -100,7 +100,6 @@ static void add_servers(struct problem_list *list, struct http_thread *thread,
             .id = peer->id,
             .reachable = !peer->is_down,
             .catching_up = peer->log.catching_up && g_str_equal(peer->role, "voter"),
-            .role = peer->role,
             .refusal = peer->refusal,
             .problems = report != NULL ? report->problems : NULL,
             .clock_skew_ms = report != NULL ? report->clock_skew_ms : 0,
@@ -261,6 +260,7 @@ void problems_find(struct request *request, const Brood__Token *viewer,
     const struct state *state = request_read_lock(request);
     problems_add_own(list, request->thread, state);
     if (request->thread->status.leads) add_leader_view(list, request->thread, state, viewer);
+    problem_list_name_servers(list, state);
     request_read_unlock(request);
 
     struct finder finder = {.viewer = viewer,

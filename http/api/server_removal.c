@@ -6,9 +6,11 @@
 #include "http/core/thread_state.h"
 #include "lib/model/advice.h"
 #include "lib/model/limits.h"
+#include "raft_fsm/store/machines.h"
 
 struct holder {
     uint64_t id;
+    struct server_label label;
     struct object_probe probe;
 };
 
@@ -52,10 +54,10 @@ static void decide_without_server(struct request *request)
         return;
     }
     struct fault fault;
-    fault_set(&fault, FAULT_CONFLICT, "/abandon_data",
-              "cannot remove server %" G_GUINT64_FORMAT
-              ", which is down and may have the only copy of some saved or pushed files",
-              removal->leaving->id);
+    fault_set(
+        &fault, FAULT_CONFLICT, "/abandon_data",
+        "cannot remove %s, which is down and may have the only copy of some saved or pushed files",
+        removal->leaving->label.text);
     fault_advise(&fault, ADVICE_ABANDON_DATA, NULL, NULL);
     fault.retryable = true;
     response_fault(request, &fault);
@@ -80,10 +82,9 @@ static void decide(struct request *request)
         return;
     }
     fault_set(&fault, FAULT_CONFLICT, "",
-              "cannot remove server %" G_GUINT64_FORMAT
-              ", because too few of the other servers have its blobs and saved files: server "
-              "%" G_GUINT64_FORMAT " %s",
-              removal->leaving->id, behind->id,
+              "cannot remove %s, because too few of the other servers have its blobs and saved "
+              "files: %s %s",
+              removal->leaving->label.text, behind->label.text,
               is_copying ? "has not copied them yet" : "does not respond");
     fault.retryable = is_silent || is_copying;
     response_fault(request, &fault);
@@ -101,7 +102,9 @@ static const struct holder *ask_server(struct request *request, const struct sta
     struct removal *removal = request->data;
     g_assert(removal->count < G_N_ELEMENTS(removal->holders));
     struct holder *holder = &removal->holders[removal->count++];
-    *holder = (struct holder){.id = server->id, .probe.done = on_response};
+    *holder = (struct holder){.id = server->id,
+                              .label = state_server_label(state, server->id),
+                              .probe.done = on_response};
     object_probe_send(&holder->probe, request, state, server);
     return holder;
 }

@@ -228,7 +228,7 @@ static const char *find_delay(const struct state *state, Brood__Verdict__Outcome
 {
     struct waking *waking = data;
     if (outcome == OUTCOME(CONFLICT) && has_unavailable_worker(state, waking))
-        return "the worker has just fallen asleep";
+        return "the key has just fallen asleep";
     const struct child_record *worker = state_child(state, waking->name);
     if (!outcome_is_reached(outcome) || worker == NULL || worker->node == NULL) return NULL;
     bool is_same_epoch = waking->lease.frame.epoch == worker->epoch;

@@ -14,6 +14,7 @@
 #include "raft_fsm/commands/directory_rights.h"
 #include "raft_fsm/commands/permissions.h"
 #include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/sealed_secrets.h"
 
 #include <string.h>
@@ -124,8 +125,8 @@ bool request_check_keys_reported(const struct state *state, uint64_t own_id, str
     if (unknown == NULL) return true;
     return fault_set(fault, FAULT_UNAVAILABLE, "",
                      "cannot store secrets yet: the leader has no secrets key, and "
-                     "server %" G_GUINT64_FORMAT " has not yet reported whether it has one",
-                     unknown->id);
+                     "%s has not yet reported whether it has one",
+                     state_server_label(state, unknown->id).text);
 }
 
 static bool withholds_value(const Brood__ChildSpec *spec)

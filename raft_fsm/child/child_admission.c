@@ -77,8 +77,7 @@ bool check_name_free(const struct state *state, const char *name, const char *fi
     if (state_workload(state, name) != NULL)
         return fault_set(fault, FAULT_EXISTS, field, "a workload named '%s' already exists", name);
     if (key_name_key(name) != NULL)
-        return fault_set(fault, FAULT_EXISTS, field, "the name '%s' is reserved for a worker",
-                         name);
+        return fault_set(fault, FAULT_EXISTS, field, "the name '%s' is reserved for a key", name);
     const struct name_record *record = state_name(state, name);
     if (record == NULL) return true;
     return fault_set(fault, FAULT_EXISTS, field,

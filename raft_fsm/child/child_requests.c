@@ -166,9 +166,10 @@ bool child_request_check(const struct state *state, const struct child_record *c
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE)
         return check_not_managed(child, "", fault);
     if (child->removing)
-        return fault_set(fault, FAULT_CONFLICT, "", "the child '%s' is being removed", child->name);
+        return fault_set(fault, FAULT_CONFLICT, "", "the %s '%s' is being removed",
+                         child->is_worker ? "key" : "child", child->name);
     if (child_is_asleep(child) && !applies_to_sleeper(command)) {
-        fault_set(fault, FAULT_CONFLICT, "", "the worker '%s' is asleep", child->name);
+        fault_set(fault, FAULT_CONFLICT, "", "the key '%s' is asleep", child->name);
         return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
     }
     if (child_risks_downgrade(child) && child->rare->recovery->differs &&

@@ -75,7 +75,7 @@ bool state_growth_check(const struct state *state, const struct spec *spec,
 {
     if (!exceeds_limit(state, spec, old, stored)) return true;
     return fault_set(fault, FAULT_THROTTLED, "",
-                     "the service '%s' would exceed its on_demand.max_state_bytes; delete workers, "
+                     "the service '%s' would exceed its on_demand.max_state_bytes; delete keys, "
                      "or raise the limit",
                      spec->service);
 }

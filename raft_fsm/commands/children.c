@@ -335,7 +335,7 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     if (for_key != NULL) return check_request_for_key(state, command, for_key, result);
     if (command->n_parameters > 0)
         return fault_set(&result->fault, FAULT_INVALID, "/parameters",
-                         "only a worker, which is named SERVICE/KEY, has parameters");
+                         "only a key, which is named SERVICE/KEY, has parameters");
     g_autoptr(child_scope) child = state_child_or_sleeper(state, command->name);
     if (child == NULL || state_supervisor(state, child->spec->application) == NULL)
         return state_no_child(state, command->name, "", &result->fault);

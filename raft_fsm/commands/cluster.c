@@ -39,10 +39,10 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
 {
     const Brood__ServerRecord *old = state_find_server(state, command->replaces);
     if (old != NULL && g_strcmp0(old->raft, command->raft) != 0) {
-        return fault_set(fault, FAULT_CONFLICT, "/replaces",
-                         "server %" G_GUINT64_FORMAT
-                         " can be replaced automatically only by a server at the same address (%s)",
-                         old->id, old->raft);
+        return fault_set(
+            fault, FAULT_CONFLICT, "/replaces",
+            "%s can be replaced automatically only by a server at the same address (%s)",
+            state_server_label(state, old->id).text, old->raft);
     }
     if (old == NULL && command->replaces != 0 &&
         !state_server_was_removed(state, command->replaces)) {
@@ -57,8 +57,8 @@ static bool check_new_server(const struct state *state, const Brood__AddServer *
     if (there == NULL) there = find_by_address(state, command->replaces, command->http);
     if (there != NULL) {
         g_autofree char *machine = server_machine_name(there);
-        fault_set(fault, FAULT_EXISTS, "", "server %" G_GUINT64_FORMAT " already has this address",
-                  there->id);
+        fault_set(fault, FAULT_EXISTS, "", "%s already has this address",
+                  state_server_label(state, there->id).text);
         return fault_advise(fault, ADVICE_REMOVE_MACHINE, machine, NULL);
     }
     return true;
@@ -186,9 +186,9 @@ static bool record_space(struct state *state, const Brood__PutServerReport *comm
     if (has_deleted) next.deleted_backup_at = report->deleted_backup_at;
     state_put_server(state, &next, "report");
     if (!has_deleted) return true;
-    g_autofree char *reason = g_strdup_printf(
-        "server %" G_GUINT64_FORMAT " has deleted old backups, because its disk is almost full",
-        command->id);
+    g_autofree char *reason =
+        g_strdup_printf("%s has deleted old backups, because its disk is almost full",
+                        state_server_label(state, command->id).text);
     state_add_event(state, BROOD__EVENT__TOPIC__CLUSTER, "gave_way", "backups", -1, -1, reason);
     return true;
 }
@@ -334,9 +334,8 @@ bool check_put_cluster(const struct state *state, const Brood__PutCluster *comma
     EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (server->format >= command->format) continue;
         return fault_set(&result->fault, FAULT_CONFLICT, "/format",
-                         "server %" G_GUINT64_FORMAT
-                         " runs brood %s, which does not support format %u: upgrade it first",
-                         server->id,
+                         "%s runs brood %s, which does not support format %u: upgrade it first",
+                         state_server_label(state, server->id).text,
                          server->version != NULL ? server->version : "(version not reported)",
                          command->format);
     }

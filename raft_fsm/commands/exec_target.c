@@ -26,7 +26,7 @@ static bool check_process(const struct child_record *child, struct fault *fault)
                          "the spec of '%s' was lost in a recovery: apply it again first",
                          child->name);
     if (may_have_process(child)) return true;
-    fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running", child->name);
+    fault_set(fault, FAULT_CONFLICT, "", "'%s' is not running", child->name);
     return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload_name(child), NULL);
 }
 
@@ -36,7 +36,7 @@ static const char *choose_child(const struct state *state, const struct workload
 {
     if (service->wanted->count == COUNT_ON_DEMAND) {
         fault_set(fault, FAULT_INVALID, "/name",
-                  "'%s' is an on-demand service: name one of its workers, as in '%s/KEY'",
+                  "'%s' is an on-demand service: name one of its keys, as in '%s/KEY'",
                   service->name, service->name);
         return NULL;
     }

@@ -21,8 +21,8 @@
 
 static bool refuse_unknown_key(const Brood__KeyRequest *command, struct fault *fault)
 {
-    return fault_set(fault, FAULT_NOT_FOUND, "", "the service '%s' has no worker with the key '%s'",
-                     command->service, command->key);
+    return fault_set(fault, FAULT_NOT_FOUND, "", "key '%s/%s' not found", command->service,
+                     command->key);
 }
 
 static bool check_creation(const struct workload *service, const Brood__KeyRequest *command,
@@ -201,7 +201,7 @@ static bool check_service(const struct state *state, const Brood__KeyRequest *co
     if (workload == NULL) return state_no_workload(state, command->service, fault);
     if (workload->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has no workers: its count is not 'on_demand'", workload->name);
+                         "'%s' has no keys: its count is not 'on_demand'", workload->name);
     return true;
 }
 

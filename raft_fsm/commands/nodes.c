@@ -151,9 +151,7 @@ static void record_unkillable(struct state *state, const Brood__RegisterNode *co
 {
     EACH_REPEATED (const Brood__LiveChild, live, command->registration, children) {
         if (!live->unkillable || live->name == NULL) continue;
-        g_autofree char *reason =
-            g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
-                            live->name, live->epoch);
+        g_autofree char *reason = g_strdup_printf("a process of '%s' cannot be killed", live->name);
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", command->name,
                         BROOD__NODE_STATE__NODE_READY, -1, reason);
     }

@@ -5,6 +5,7 @@
 #include "lib/model/auth/secrets.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/store/key_rotation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/secret_store.h"
@@ -23,16 +24,17 @@ bool check_reseal_secrets(const struct state *state, const Brood__ResealSecrets 
     const Brood__ServerRecord *unknown = state_server_with_unknown_keys(state, 0);
     if (unknown != NULL) {
         return fault_set(&result->fault, FAULT_UNAVAILABLE, "",
-                         "server %" G_GUINT64_FORMAT " has not reported its secrets keys yet",
-                         unknown->id);
+                         "%s has not reported its secrets keys yet",
+                         state_server_label(state, unknown->id).text);
     }
     EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         const char *first = server->n_secrets_keys > 0 ? server->secrets_keys[0] : NULL;
         if (!server_keys_are_known(server) || g_strcmp0(first, command->key) == 0) continue;
         g_autofree char *keys = server_describe_keys(server);
         fault_set(&result->fault, FAULT_CONFLICT, "",
-                  "the leader encrypts secrets with %s, but server %" G_GUINT64_FORMAT " has %s",
-                  command->key != NULL ? command->key : "no key", server->id, keys);
+                  "the leader encrypts secrets with %s, but %s has %s",
+                  command->key != NULL ? command->key : "no key",
+                  state_server_label(state, server->id).text, keys);
         return fault_advise(&result->fault, ADVICE_USE_SAME_KEY, NULL, NULL);
     }
     return true;

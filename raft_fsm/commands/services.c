@@ -154,10 +154,11 @@ static bool check_count(const struct state *state, const struct workload *servic
         return fault_set(fault, FAULT_INVALID, "/count",
                          "'count' must be an integer between 0 and %d", LIMIT_MANIFEST_CHILDREN);
     if (service->wanted->count == COUNT_ON_DEMAND)
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' starts its workers on demand, so it cannot be scaled; change "
-                         "on_demand.max_running in the manifest",
-                         service->name);
+        return fault_set(
+            fault, FAULT_CONFLICT, "",
+            "'%s' starts a worker for each key on demand, so it cannot be scaled; change "
+            "on_demand.max_running in the manifest",
+            service->name);
     if (service->wanted->count == COUNT_PER_NODE)
         return fault_set(fault, FAULT_CONFLICT, "",
                          "'%s' has one replica on each matching node, so it cannot be scaled; "

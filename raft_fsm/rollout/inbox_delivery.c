@@ -98,7 +98,7 @@ static bool open_inbox(struct state *state, const char *name, const GPtrArray *l
     if (service == NULL) return state_no_workload(state, service_name, fault);
     if (service->wanted->count != COUNT_ON_DEMAND)
         return fault_set(fault, FAULT_CONFLICT, "",
-                         "'%s' has no workers: its count is not 'on_demand'", service_name);
+                         "'%s' has no keys: its count is not 'on_demand'", service_name);
     if (!check_channel(service->wanted->spec, service_name, fault) &&
         !has_last_copy(state, letters))
         return false;

@@ -57,7 +57,7 @@ bool key_check_room(const struct state *state, const struct workload *service, c
     if (state_child(state, name) != NULL &&
         (state_sleeper(state, name) != NULL || state_removed_key(state, name) != NULL))
         return fault_set(fault, FAULT_UNAVAILABLE, "",
-                         "the worker's process from before its removal is still stopping");
+                         "the key's process from before its removal is still stopping");
     struct capacity_request room = {service->wanted->spec->application, .field = ""};
     if (!check_supervisor_capacity(state, &room, fault)) return false;
     if (key_exists(state, name)) return true;

@@ -303,9 +303,8 @@ static void record_end(struct state *state, const Brood__Stray *stray)
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "stray_ended", stray->node, -1, -1,
                         stray->name);
     if (child == NULL) return;
-    g_autofree char *reason = g_strdup_printf(
-        "its process from before the recovery, epoch %" G_GUINT64_FORMAT ", has exited on '%s'",
-        stray->epoch, stray->node);
+    g_autofree char *reason =
+        g_strdup_printf("its process from before the recovery has exited on '%s'", stray->node);
     state_record_child(state, child, "stray_ended", reason);
 }
 
@@ -321,8 +320,7 @@ bool state_apply_stray_status(struct state *state, const char *node,
     } else if (status->unkillable) {
         /* The event is the node's, because the state may have no child of that name. */
         g_autofree char *reason =
-            g_strdup_printf("a process of '%s' (epoch %" G_GUINT64_FORMAT ") cannot be killed",
-                            stray->name, stray->epoch);
+            g_strdup_printf("a process of '%s' cannot be killed", stray->name);
         state_add_event(state, BROOD__EVENT__TOPIC__NODE, "unkillable", stray->node, -1, -1,
                         reason);
     }

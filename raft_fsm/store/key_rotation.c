@@ -1,6 +1,7 @@
 #include "raft_fsm/store/key_rotation.h"
 #include "lib/base/message.h"
 #include "lib/model/advice.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/sealed_secrets.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -27,9 +28,8 @@ bool state_check_key_files(const struct state *state, struct fault *fault)
     EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         const char *obstacle = find_obstacle(server);
         if (obstacle == NULL) continue;
-        fault_set(fault, FAULT_CONFLICT, "",
-                  "server %" G_GUINT64_FORMAT " cannot store a new secrets key: %s", server->id,
-                  obstacle);
+        fault_set(fault, FAULT_CONFLICT, "", "%s cannot store a new secrets key: %s",
+                  state_server_label(state, server->id).text, obstacle);
         if (server->n_secrets_keys == 0) fault_advise(fault, ADVICE_USE_KEY_FILE, NULL, NULL);
         return false;
     }
@@ -65,7 +65,7 @@ char *key_rotation_describe(const struct state *state)
     const Brood__ServerRecord *server = key_rotation_awaited_server(state);
     if (server == NULL) return g_strdup("the leader to seal the secrets with a new key");
     GString *text = g_string_new(NULL);
-    g_string_printf(text, "server %" G_GUINT64_FORMAT " to %s", server->id,
+    g_string_printf(text, "%s to %s", state_server_label(state, server->id).text,
                     server->leaving ? "be removed" : "store the new key");
     const char *obstacle = find_obstacle(server);
     if (obstacle != NULL) g_string_append_printf(text, " (%s)", obstacle);

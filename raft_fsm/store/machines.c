@@ -5,6 +5,20 @@
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/tokens.h"
 
+struct server_label server_label(uint64_t id, const char *machine)
+{
+    struct server_label label;
+    if (machine != NULL) g_snprintf(label.text, sizeof label.text, "server %s", machine);
+    else g_snprintf(label.text, sizeof label.text, "server %" G_GUINT64_FORMAT, id);
+    return label;
+}
+
+struct server_label state_server_label(const struct state *state, uint64_t id)
+{
+    const Brood__ServerRecord *server = state_find_server(state, id);
+    return server_label(id, server != NULL ? server->machine : NULL);
+}
+
 char *server_machine_name(const Brood__ServerRecord *server)
 {
     if (server->machine != NULL) return g_strdup(server->machine);

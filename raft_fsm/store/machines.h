@@ -8,6 +8,15 @@
 
 #define REMOVAL(name) BROOD__MACHINE_RECORD__REMOVAL__##name
 
+/* How a message refers to a server: "server MACHINE", or "server ID" if it has no name. */
+struct server_label {
+    char text[80];
+};
+/* `machine` may be NULL. */
+struct server_label server_label(uint64_t id, const char *machine);
+/* The same for the server with this id, which need not exist. */
+struct server_label state_server_label(const struct state *state, uint64_t id);
+
 /* The name of the server's machine, or "server-ID" if it has none. For g_free. */
 char *server_machine_name(const Brood__ServerRecord *server);
 /* The machine's server, or NULL. While a server that has lost its files is being replaced, this is

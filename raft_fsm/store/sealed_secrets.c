@@ -2,6 +2,7 @@
 #include "lib/base/compare.h"
 #include "lib/model/advice.h"
 #include "lib/model/auth/secrets.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
 #include "raft_fsm/store/secret_store.h"
 #include "raft_fsm/store/state_internal.h"
@@ -123,8 +124,8 @@ bool state_check_sealed(const struct state *state, Brood__ChildSpec *const *spec
     g_autoptr(GString) keyless = g_string_new(NULL);
     EACH_POINTER (const Brood__ServerRecord, server, state->servers) {
         if (server->n_secrets_keys == 0 && !server->awaited)
-            g_string_append_printf(keyless, "%sserver %" G_GUINT64_FORMAT,
-                                   keyless->len > 0 ? ", " : "", server->id);
+            g_string_append_printf(keyless, "%s%s", keyless->len > 0 ? ", " : "",
+                                   state_server_label(state, server->id).text);
     }
     fault_set(fault, FAULT_CONFLICT, "",
               "cannot encrypt the secret, because the leader has no secrets key");

@@ -3,6 +3,7 @@
 #include "lib/base/message.h"
 #include "lib/model/lease_parameters.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 #include "lib/model/spec/constraint.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/applications_internal.h"
@@ -593,5 +594,12 @@ bool state_no_child(const struct state *state, const char *name, const char *fie
         hint = ": it is a registered name, which has no process and cannot join a group";
     else if (state_removed_key(state, name) != NULL)
         hint = ": it was removed, but a rollback of the key brings it back";
-    return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
+    g_autofree char *service = key_name_service(name);
+    if (service == NULL)
+        return fault_set(fault, FAULT_NOT_FOUND, field, "child '%s' not found%s", name, hint);
+    /* Other tools write KIND/NAME, as in "deployment/web". */
+    if (*hint == '\0' && state_workload(state, service) == NULL)
+        hint = ": a key is named SERVICE/KEY, and there is no such service; a workload is named "
+               "without a prefix";
+    return fault_set(fault, FAULT_NOT_FOUND, field, "key '%s' not found%s", name, hint);
 }

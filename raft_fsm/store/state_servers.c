@@ -116,7 +116,7 @@ static void relabel_node(struct state *state, const char *machine)
 
 void state_put_server(struct state *state, const Brood__ServerRecord *server, const char *type)
 {
-    g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, server->id);
+    g_autofree char *name = server_machine_name(server);
     Brood__ServerRecord stamped = *server;
     stamped.changed_ms = state->steady_ms;
     const Brood__ServerRecord *former = state_find_server(state, server->id);
@@ -142,7 +142,7 @@ void state_load_removed_server(struct state *state, uint64_t id)
 void state_remove_server(struct state *state, uint64_t id)
 {
     g_assert(state_find_server(state, id) != NULL);
-    g_autofree char *name = g_strdup_printf("server-%" G_GUINT64_FORMAT, id);
+    g_autofree char *name = server_machine_name(state_find_server(state, id));
     g_autofree char *machine = g_strdup(state_find_server(state, id)->machine);
     state_record_former_server(state, state_server(state, server_place(state, id)));
     g_ptr_array_remove_index(state->servers, (guint)server_place(state, id));

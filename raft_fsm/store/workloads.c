@@ -257,10 +257,11 @@ const struct workload *state_workload_of(const struct state *state,
 bool state_no_workload(const struct state *state, const char *name, struct fault *fault)
 {
     g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    if (child == NULL && strchr(name, '/') != NULL) return state_no_child(state, name, "", fault);
     if (child == NULL || child->removing || child->spec->service == NULL)
         return fault_set(fault, FAULT_NOT_FOUND, "", "service or child '%s' not found", name);
-    return fault_set(fault, FAULT_NOT_FOUND, "", "'%s' is a replica; specify its service '%s'",
-                     name, child->spec->service);
+    return fault_set(fault, FAULT_NOT_FOUND, "", "'%s' is a %s; specify its service '%s'", name,
+                     child->is_worker ? "key" : "replica", child->spec->service);
 }
 
 struct record_walk walk_workloads(const struct state *state, const char *after)

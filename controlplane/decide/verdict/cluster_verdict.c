@@ -1,11 +1,12 @@
 /* cluster_verdict.c — the verdicts on adding or removing a server, and on a rebalance. */
 #include "controlplane/decide/verdict/evaluation.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/waiting_moves.h"
 
 static void find(struct evaluation *evaluation, Brood__Verdict__Outcome outcome, const char *what)
 {
-    evaluation_find(evaluation, outcome, 0, "server %" G_GUINT64_FORMAT " %s",
-                    evaluation->expected->server, what);
+    evaluation_find(evaluation, outcome, 0, "%s %s",
+                    state_server_label(evaluation->state, evaluation->expected->server).text, what);
 }
 
 /* An unknown server is waited for, because it can join without having been announced. */

@@ -52,7 +52,7 @@ static char *describe_wait(const struct state *state, const struct child_record 
     if (child_is_left_to_finish(child))
         return g_strdup_printf("waiting for job %s to finish", child->name);
     if (child_is_left_to_sleep(child))
-        return g_strdup_printf("waiting for worker %s to fall asleep", child->name);
+        return g_strdup_printf("waiting for key %s to fall asleep", child->name);
     if (peer == child) return g_strdup_printf("waiting for %s to finish its reload", child->name);
     if (peer == NULL) {
         *is_stuck = awaited == NULL;

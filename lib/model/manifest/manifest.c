@@ -272,7 +272,7 @@ static bool check_on_demand_name(const char *name, const struct json_path *path,
     if (json_enum_value(&brood__selection__kind__descriptor, name) >= 0)
         return json_path_refuse_key(path, "name", fault,
                                     "an on-demand service cannot be named '%s', because '%s/NAME' "
-                                    "selects a %s and not a worker",
+                                    "selects a %s and not a key",
                                     name, name, name);
     return true;
 }

@@ -36,9 +36,9 @@ START_TEST(the_list_is_sorted_and_filtered_by_severity_and_scope)
     ck_assert_int_eq(apply_code(state, put_child("b", "/bin/a")), FAULT_NONE);
     expect_ids(
         mixed_list(NULL), SEVERITY(INFO),
-        "child/a child/b server/2/disk_low node/n2 node/n1 cluster/two_servers node/n3/node_left");
+        "child/a child/b node/n2 node/n1 server/2/disk_low cluster/two_servers node/n3/node_left");
     expect_ids(mixed_list(NULL), SEVERITY(ERROR),
-               "child/a child/b server/2/disk_low node/n2 node/n1");
+               "child/a child/b node/n2 node/n1 server/2/disk_low");
     message_autofree Brood__Token *reader = message_of(
         &brood__token__descriptor, "{'name':'t','rules':[{'right':'read','scope':'prefix:a'}]}");
     expect_ids(mixed_list(reader), SEVERITY(INFO), "child/a node/n2");
@@ -127,7 +127,7 @@ static void expect_of_follower(struct follower_facts facts, const char *wanted)
 
 START_TEST(the_leader_lists_what_a_follower_reports_and_its_lasting_distance)
 {
-    struct follower_facts facts = {.id = 2, .role = "voter", .refusal = ""};
+    struct follower_facts facts = {.id = 2, .refusal = ""};
     expect_of_follower(facts, "server/2/server_unreachable");
     facts.reachable = facts.catching_up = true;
     expect_of_follower(facts, "server/2/catching_up server/2/server_unreported");

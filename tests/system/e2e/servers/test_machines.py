@@ -32,7 +32,7 @@ def test_a_machine_that_never_registered_is_listed_until_it_is_removed(cluster):
     assert "machine n2 has joined" in cluster.run("status").stdout
 
     before = machines(cluster)
-    assert "only voter" in run(cluster, "machine", "rm", "n1", status=4)
+    assert "server n1 is the only voter" in run(cluster, "machine", "rm", "n1", status=4)
     run(cluster, "machine", "rm", "n2", "mistyped", status=3)
     assert machines(cluster) == before
 
@@ -67,8 +67,11 @@ def test_three_commands_replace_a_dead_server(cluster):
     cluster.server(3).end(signal.SIGKILL)
     cluster.kill_node("n3")
     wait_until("status advises", lambda: "rm n3', and then" in cluster.run("status").stdout)
+    wait_until("the node is missed", lambda: "node n3: " in cluster.run("status").stdout)
+    assert "server n3: does not respond" in cluster.run("status").stdout
 
     assert "new CA" in run(cluster, "machine", "rm", "n3")
+    assert " n3 " in run(cluster, "events", "--topic", "cluster")
     cluster.join(4, "--server")  # `token join` and `join`
 
     cluster.start_server(4)
