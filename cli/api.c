@@ -65,7 +65,7 @@ static bool open_tls(struct api *api, const struct context *target, const char *
     /* Also without TLS: `brood rm SERVICE --key KEY` must not remove the whole service. */
     if (global_options.key != NULL && target->certificate == NULL) {
         *exit_code =
-            command_fail(EXIT_USAGE, "--cert and --key must be used together; a worker is named "
+            command_fail(EXIT_USAGE, "--cert and --key must be used together; a key is named "
                                      "SERVICE/KEY");
         return false;
     }

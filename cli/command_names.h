@@ -26,8 +26,10 @@ char **command_next_word(char **words);
 /* The command that a noun stands for if no verb follows it, usually "NOUN ls"; or NULL. `words` are
  * those that command_find has left. */
 const struct command *command_default(const struct command *noun, char **words);
-/* What to write after "brood" instead of `word`, which is not a verb of `noun`; or NULL. */
-const char *command_suggest(const struct command *noun, const char *word);
+/* What to do instead of `word`, which is not a verb of `noun`, for g_free; or NULL. */
+char *command_advise(const struct command *noun, const char *word);
+/* What to do instead of an option of another tool among `words`; or NULL. */
+const char *command_advise_option(const struct command *command, char *const *words);
 
 /* All options that the command accepts: global ones, its own, and hidden spellings. For g_free. */
 struct cli_option *command_accepted_options(const struct command *command);

@@ -4,6 +4,7 @@
 
 #include "cli/command_names.h"
 #include "cli/options/config_file.h"
+#include "cli/resource.h"
 #include "cli/standard_streams.h"
 #include "lib/base/log/log.h"
 #include <stdio.h>
@@ -72,12 +73,14 @@ static int print_help(const struct command *command)
 
 static int fail_unknown(const struct command *noun, const char *word)
 {
-    const char *meant = command_suggest(noun, word), *gap = noun == &root_command ? "" : " ";
-    g_autofree char *advice = meant != NULL
-                                  ? g_strdup_printf("did you mean 'brood %s'?", meant)
-                                  : g_strdup_printf("see brood %s%s--help", noun->name, gap);
-    command_fail(EXIT_USAGE, "unknown command '%s%s%s'; %s", noun->name, gap, word, advice);
-    if (noun != &root_command && meant == NULL) print_commands(stderr, noun);
+    g_autofree char *advice = command_advise(noun, word);
+    const char *gap = noun == &root_command ? "" : " ";
+    if (advice != NULL)
+        return command_fail(EXIT_USAGE, "unknown command '%s%s%s'; %s", noun->name, gap, word,
+                            advice);
+    command_fail(EXIT_USAGE, "unknown command '%s%s%s'; see brood %s%s--help", noun->name, gap,
+                 word, noun->name, gap);
+    print_commands(stderr, noun);
     return EXIT_USAGE;
 }
 
@@ -88,8 +91,10 @@ static bool has_word(char *const *words, const char *word)
 
 static int fail_option(const struct command *command, char *const *words, const GError *error)
 {
-    if (command->api != API_NONE && (has_word(words, "--json") || has_word(words, "--yaml")))
-        return command_fail(EXIT_USAGE, "%s; use -o json or -o yaml", error->message);
+    const char *advice = command_advise_option(command, words);
+    if (advice != NULL)
+        return command_fail(EXIT_USAGE, "%s; %s; usage: brood %s %s", error->message, advice,
+                            command->name, command->usage);
     return command_fail(EXIT_USAGE, "%s; usage: brood %s %s; see brood %s --help", error->message,
                         command->name, command->usage, command->name);
 }
@@ -128,8 +133,25 @@ static int check_and_run(struct invocation *call)
         if (call->api == NULL) return exit_code;
     }
     exit_code = call->command->run(call);
+    if (exit_code == EXIT_NOT_FOUND) resource_advise_if_unknown();
     api_close(call->api);
     return exit_code;
+}
+
+/* The index of the word at which a command's own words end: "--", or else `argc`. If the number of
+ * its arguments is fixed, the first word after them begins the rest too, as in "exec web ls -l". */
+static int find_rest(const struct command *command, int argc, char **argv)
+{
+    g_autofree struct cli_option *options = command_accepted_options(command);
+    bool is_fixed = command->arguments.min > 0 && command->arguments.min == command->arguments.max;
+    int count = 0;
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--") == 0) return i;
+        if (!command->has_rest || !is_fixed) continue;
+        if (argv[i][0] == '-') i += options_need_value(options, argv[i]);
+        else if (++count > command->arguments.max) return i;
+    }
+    return argc;
 }
 
 /* Like argv[0], the first of `words` is not an argument. */
@@ -146,12 +168,10 @@ static int parse_and_run(struct invocation *call, char *const *words)
     call->arguments = argv + 1;
     call->count = argc - 1;
     if (call->command->is_unparsed) return call->command->run(call);
-    for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--") != 0) continue;
-        call->rest = argv + i + 1;
-        argv[i] = NULL;
-        argc = i;
-    }
+    int end = find_rest(call->command, argc, argv);
+    if (end < argc) call->rest = (char **)words + end + g_str_equal(words[end], "--");
+    argv[end] = NULL;
+    argc = end;
     g_autofree struct cli_option *options = command_accepted_options(call->command);
     switch (options_parse(options, &argc, argv, &error)) {
     case OPTIONS_HELP: return print_help(call->command);

@@ -3,7 +3,10 @@
 #include "cli/pages.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/replica.h"
+#include <stdio.h>
 #include <string.h>
+
+static bool has_met_unknown_name;
 
 bool resource_is_worker(const char *text)
 {
@@ -28,11 +31,20 @@ int resource_identify(struct api *api, const char *text, bool stale, Brood__Sele
         if (stale && response.status == 404) *meaning = resolve_with_leader(api, text);
         if (*meaning != NULL) return EXIT_DONE;
         if (response.status != 404 || strchr(text, '/') != NULL) return api_fail(&response);
+        has_met_unknown_name = true;
     }
     *meaning = message_new(&brood__selection__descriptor);
     (*meaning)->kind = BROOD__SELECTION__KIND__CHILD;
     (*meaning)->name = g_strdup(text);
     return EXIT_DONE;
+}
+
+void resource_advise_if_unknown(void)
+{
+    if (!has_met_unknown_name) return;
+    fputs("'brood ls' lists the workloads. 'brood apply -f FILE' or 'brood run NAME -- COMMAND' "
+          "creates one.\n",
+          stderr);
 }
 
 bool resource_is_workload(const Brood__Selection *meaning)

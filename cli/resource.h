@@ -11,7 +11,7 @@
 /* For the description of a command that accepts any name. */
 #define ANY_NAME_HELP                                                                              \
     "\n\nNAME is a service, child, rollout, application or node. If several have that\n"           \
-    "name, write KIND/NAME, such as node/db. A worker is called SERVICE/KEY."
+    "name, write KIND/NAME, such as node/db. A key is called SERVICE/KEY."
 
 /* Pure. Whether the text has the form SERVICE/KEY, and not KIND/NAME. The key need not exist. */
 bool resource_is_worker(const char *text);
@@ -21,6 +21,9 @@ bool resource_is_worker(const char *text);
  * output or be restored, and a key can be created. With `stale`, no leader is needed. Returns the
  * exit code; an error has been printed. */
 int resource_identify(struct api *api, const char *text, bool stale, Brood__Selection **meaning);
+/* For a command that has ended with EXIT_NOT_FOUND: if resource_identify has met an unknown name,
+ * prints on stderr how to list and create workloads. */
+void resource_advise_if_unknown(void);
 /* Pure. Whether that response describes a service or a child. */
 bool resource_is_workload(const Brood__Selection *meaning);
 

@@ -432,7 +432,7 @@ const struct command start_command = {
     .summary = "Start stopped services or children",
     .usage = "NAME... [OPTION...]",
     .description = "Starts children that were stopped or have exited, or all replicas of a "
-                   "service. SERVICE/KEY creates or wakes a worker, and fails as soon as it "
+                   "service. SERVICE/KEY creates or wakes a key, and fails as soon as it "
                    "crashes:\n\n"
                    "  brood start preview/pr-8 --param build=4f2a" SUPERVISOR_HELP "finished jobs.",
     .arguments = {1, UNLIMITED},
@@ -454,7 +454,7 @@ const struct command stop_command = {
     .usage = "NAME... [OPTION...]",
     .description =
         "Stops children, or all replicas of a service at once. They keep their specs and\n"
-        "stay stopped until 'brood start'. A worker (SERVICE/KEY) is put to sleep." SUPERVISOR_HELP
+        "stay stopped until 'brood start'. A key (SERVICE/KEY) is put to sleep." SUPERVISOR_HELP
         "finished jobs.",
     .arguments = {1, UNLIMITED},
     .options = {stop_options, action_options},
@@ -584,6 +584,8 @@ static int run_remove(const struct invocation *call)
     int exit_code;
     if (call->count > 0) exit_code = read_arguments(call, &remove_action, &targets);
     else exit_code = read_names(call->api, &targets);
+    if (exit_code == EXIT_USAGE && call->count == 0) /* Docker's -f means --force */
+        fputs("-f takes a manifest. To remove a workload by name, run 'brood rm NAME'.\n", stderr);
     if (exit_code != EXIT_DONE) return exit_code;
     if (options.dry_run && targets.children->len > 0)
         return command_fail(EXIT_USAGE, "--dry-run applies only to workloads, and '%s' is not one",

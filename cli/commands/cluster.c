@@ -35,10 +35,11 @@ static const struct cli_option waiting_options[] = {
 
 static void print_servers(const Brood__Cluster *cluster)
 {
-    static const char *const headings[] = {"ID",      "ROLE",    "REACHABLE", "HTTP", "RAFT",
-                                           "MACHINE", "VERSION", "LEADER",    NULL};
+    static const char *const headings[] = {"MACHINE", "ID",      "ROLE",   "REACHABLE", "HTTP",
+                                           "RAFT",    "VERSION", "LEADER", NULL};
     struct table *table = table_new(headings);
     EACH_REPEATED (const Brood__ClusterServer, server, cluster, servers) {
+        table_add(table, server->machine);
         table_add_format(table, "%" G_GUINT64_FORMAT, server->id);
         table_add(table, server->role);
         if (!server->has_reachable) table_add(table, "?");
@@ -46,7 +47,6 @@ static void print_servers(const Brood__Cluster *cluster)
         else table_add_coloured(table, "no", state_colour("lost"));
         table_add(table, server->http);
         table_add(table, server->raft);
-        table_add(table, server->machine);
         table_add(table, server->version);
         table_add(table,
                   cluster->leader != NULL && cluster->leader->id == server->id ? "leader" : "");
@@ -79,11 +79,13 @@ static void print_cluster(const struct api_response *response)
         return;
     }
     const Brood__Cluster *cluster = response->cluster;
-    if (cluster->name != NULL) printf("cluster %s, id %s, ", cluster->name, cluster->cluster_id);
-    else printf("cluster %s, ", cluster->cluster_id);
-    if (cluster->era > 1) printf("era %" G_GUINT64_FORMAT ", ", cluster->era);
-    printf("term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT "\n", cluster->term,
-           cluster->index);
+    if (cluster->name != NULL) printf("cluster %s, id %s", cluster->name, cluster->cluster_id);
+    else printf("cluster %s", cluster->cluster_id);
+    if (cluster->era > 1) printf(", era %" G_GUINT64_FORMAT, cluster->era);
+    if (global_options.output == OUTPUT_WIDE)
+        printf(", term %" G_GUINT64_FORMAT ", index %" G_GUINT64_FORMAT, cluster->term,
+               cluster->index);
+    putchar('\n');
     if (cluster->settling)
         puts("no child will start yet: the cluster was recovered from an older copy of its state, "
              "and nodes may still hold leases from before the recovery");

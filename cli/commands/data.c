@@ -82,7 +82,7 @@ const struct command data_command = {
     .summary = "List the data and output that children keep on the nodes",
     .usage = "[NODE] [OPTION...]",
     .description = "Lists each child's BROOD_DATA_DIR (data) and output (logs), the bindings of\n"
-                   "removed children, and the declared directories of workers (directory). If a\n"
+                   "removed children, and the declared directories of keys (directory). If a\n"
                    "node is down, it lists the others and then fails.",
     .arguments = {0, 1},
     .options = {data_options},

@@ -308,7 +308,7 @@ static void dev_start(struct dev *dev, const char *program)
                dev_http_port(settings, unit->kind, unit->number), unit->log);
     }
     if (dev->phase == PHASE_UP && settings->has_proxy)
-        printf("workers    http://KEY--SERVICE.localhost:%u/\n",
+        printf("keys       http://KEY--SERVICE.localhost:%u/\n",
                dev_http_port(settings, DEV_PROXY, 1));
     if (dev->phase == PHASE_UP)
         printf("dashboard  http://127.0.0.1:%u/   (press Ctrl-C to stop the cluster)\n",

@@ -18,7 +18,8 @@ static struct {
 static const struct cli_option events_options[] = {
     {"follow", 'f', OPTION_FLAG(&options.follow), "Keep printing new events"},
     {"since", 0, OPTION_TEXT(&options.since, "TIME"), SINCE_HELP},
-    {"after", 0, OPTION_TEXT(&options.after, "INDEX"), "Show only events after this index"},
+    {"after", 0, OPTION_TEXT(&options.after, "INDEX"),
+     "Show only events after this index, which -o wide shows"},
     {"topic", 0, OPTION_TEXT(&options.topic, "TOPIC[,TOPIC]"),
      "Filter by topic: child, service, node, cluster, application, rollout, name, token or blob"},
     {"name", 0, OPTION_TEXT(&options.name, "NAME"),

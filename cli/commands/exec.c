@@ -279,7 +279,7 @@ static int run_exec(const struct invocation *call)
 const struct command exec_command = {
     .name = "exec",
     .summary = "Run a command or a shell inside a running child",
-    .usage = "NAME[/KEY] [OPTION...] -- COMMAND [ARGUMENT...]",
+    .usage = "NAME[/KEY] [OPTION...] [--] COMMAND [ARGUMENT...]",
     .description =
         "Runs a command on a child's node, with the child's user, environment, secrets,\n"
         "directories and sandbox. If NAME is a service, one of its replicas is used.\n"

@@ -121,7 +121,7 @@ const struct command files_list_command = {
     .usage = "NAME [OPTION...]",
     .description = "Lists the versions, newest first. The notes say which one a release began\n"
                    "with, which one a restore has replaced, and which ones the store has lost.\n"
-                   "A sleeping worker is not woken.",
+                   "A sleeping key is not woken.",
     .arguments = {1, 1},
     .run = run_list,
 };

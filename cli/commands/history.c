@@ -112,6 +112,10 @@ static int print_release(struct api *api, const char *name, uint64_t number)
 static int run_history(const struct invocation *call)
 {
     const char *name = call->arguments[0];
+    if (resource_is_worker(name))
+        return command_fail(EXIT_USAGE,
+                            "a key has the releases of its service; for the versions of its data, "
+                            "run 'brood files ls SERVICE/KEY'");
     uint64_t number = 0;
     if (call->count > 1 && !parse_release(call->arguments[1], &number)) return EXIT_USAGE;
     int exit_code = resource_find_application(call->api, &name, &(bool){false});

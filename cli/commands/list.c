@@ -576,7 +576,7 @@ static int run_show(const struct invocation *call)
 
 const struct command show_command = {
     .name = "show",
-    .summary = "Show an application, service, child, rollout or node",
+    .summary = "Show an application, service, child, key, rollout or node",
     .usage = "NAME[/KEY] [OPTION...]",
     .description = "For an application, shows which releases and commits run, and whether jobs\n"
                    "such as migrations have run. For a child, shows its status, resource usage,\n"

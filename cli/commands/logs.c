@@ -6,7 +6,6 @@
 #include "cli/wait/log_tail.h"
 #include "lib/client/call.h"
 #include "lib/model/advice.h"
-#include <inttypes.h>
 #include <stdio.h>
 
 #define ANY_EPOCH UINT64_MAX
@@ -178,9 +177,8 @@ static void mention_earlier_run(struct api *api, const char *name)
     if (events == NULL) return;
     const Brood__Event *event = find_earlier_run(events);
     if (event == NULL) return;
-    fprintf(stderr,
-            "brood: earlier output is on node %s; run 'brood logs %s --epoch %" PRIu64 "'\n",
-            event->node, advice_word(name).text, event->epoch);
+    fprintf(stderr, "brood: earlier output is on node %s; run 'brood logs %s --node %s'\n",
+            event->node, advice_word(name).text, event->node);
 }
 
 /* Turns --run into --epoch. */

@@ -161,11 +161,11 @@ static int run_delivery(const struct invocation *call)
 
 const struct command call_command = {
     .name = "call",
-    .summary = "Call a child, a worker or a group and print the replies",
+    .summary = "Call a child, a key or a group and print the replies",
     .usage = "[OPTION...] NAME[/KEY] JSON",
     .description =
         "Sends a request over a child's channel and prints the reply. With --to-group, calls\n"
-        "all members in parallel. If JSON is -, it is read from standard input. A worker\n"
+        "all members in parallel. If JSON is -, it is read from standard input. A key\n"
         "is created or woken if necessary.\n\n"
         "  brood call web '{\"type\":\"status\"}'\n"
         "  brood call counter/alice 5",

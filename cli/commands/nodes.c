@@ -53,7 +53,6 @@ static void add_node_row(struct table *table, const void *item)
     cell_yes_no(table, node->eligible);
     cell_memory(table, node);
     cell_pairs(table, node->labels, node->n_labels);
-    table_add(table, ENUM_TEXT(node, containment));
     table_add(table, node->version);
     table_add(table, node->reason);
 }
@@ -61,7 +60,7 @@ static void add_node_row(struct table *table, const void *item)
 static const struct columns node_columns = {
     .type = &brood__node__descriptor,
     .headings = {"NAME", "STATE", "ADDRESS", "CHILDREN", "LEASE", "ELIGIBLE", "MEMORY", "LABELS",
-                 "CONTAINMENT", "VERSION", "REASON"},
+                 "VERSION", "REASON"},
     .add_row = add_node_row,
 };
 

@@ -253,7 +253,7 @@ static int run_proxy(const struct invocation *call)
 
 const struct command proxy_command = {
     .name = "proxy",
-    .summary = "Forward HTTP requests to services and workers",
+    .summary = "Forward HTTP requests to services and keys",
     .usage = "[OPTION...]",
     .description =
         "Forwards requests for SERVICE.DOMAIN to the ready replicas of a service, and\n"

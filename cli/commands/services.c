@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 static struct {
-    char *application;
+    char *application, *replicas;
 } options;
 
 static const struct cli_option ls_options[] = {
@@ -69,6 +69,8 @@ static void add_application(void *item, cJSON *json, void *data)
 
 static int run_ls(const struct invocation *call)
 {
+    if (call->count > 0 && options.application != NULL) return command_fail_usage(call);
+    if (call->count > 0) return ps_command.run(call);
     const struct api_filter filters[] = {{"application", options.application}, {0}};
     g_autofree char *path = api_list_path("/v1/applications", filters);
     g_autoptr(cJSON) document = cJSON_CreateObject();
@@ -91,22 +93,30 @@ static int run_ls(const struct invocation *call)
 const struct command ls_command = {
     .name = "ls",
     .summary = "List the applications and their workloads",
-    .usage = "[OPTION...]",
+    .usage = "[NAME] [OPTION...]",
     .description = "Lists every workload with the release and commit that it runs, grouped by\n"
-                   "application. To list the processes, run 'brood ps NAME'.",
+                   "application. With NAME, lists its processes or keys, as 'brood ps NAME' does.",
+    .arguments = {0, 1},
     .options = {ls_options},
     .run = run_ls,
 };
 
+static const struct cli_option scale_options[] = {
+    {"replicas", 0, OPTION_TEXT(&options.replicas, "COUNT"), NULL},
+    {0},
+};
+
 static int run_scale(const struct invocation *call)
 {
-    /* Docker and Heroku write SERVICE=COUNT. */
-    g_auto(GStrv) words =
-        call->count == 1 ? g_strsplit(call->arguments[0], "=", 2) : g_strdupv(call->arguments);
+    /* Docker and Heroku write SERVICE=COUNT, and kubectl writes SERVICE --replicas=COUNT. */
+    g_autofree char *line = g_strjoin("=", call->arguments[0], call->arguments[1], NULL);
+    g_autofree char *whole = g_strjoin("=", line, options.replicas, NULL);
+    g_auto(GStrv) words = g_strsplit(whole, "=", 0);
     if (g_strv_length(words) != 2) return command_fail_usage(call);
     guint64 count = 0;
     if (!g_ascii_string_to_unsigned(words[1], 10, 0, G_MAXUINT32, &count, NULL))
-        return command_fail(EXIT_USAGE, "invalid number of replicas '%s'", words[1]);
+        return command_fail(EXIT_USAGE, "invalid number of replicas '%s'; usage: brood scale %s",
+                            words[1], call->command->usage);
     resource_autoclear struct resource resource = {.name = words[0]};
     g_autoptr(cJSON) body = NULL;
     int exit_code = rollout_body_new(&body);
@@ -125,6 +135,6 @@ const struct command scale_command = {
                    "service's limit on unavailable replicas (its availability budget) allows. The\n"
                    "next 'brood apply' resets the count to the value in the manifest.",
     .arguments = {1, 2},
-    .options = {pace_options, rollout_wait_options},
+    .options = {scale_options, pace_options, rollout_wait_options},
     .run = run_scale,
 };

@@ -59,7 +59,8 @@ static void print_description(const Brood__SnapshotDescription *description)
     printf("saved        %s by server %" G_GUINT64_FORMAT ", brood %s\n",
            time_text(description->saved_at).text, description->server_id, description->version);
     printf("cluster      %s\n", description->cluster_id);
-    printf("index        %" G_GUINT64_FORMAT "\n", description->index);
+    if (global_options.output == OUTPUT_WIDE)
+        printf("index        %" G_GUINT64_FORMAT "\n", description->index);
     printf("children     %" G_GUINT64_FORMAT "\n", description->children);
     printf("supervisors  %" G_GUINT64_FORMAT "\n", description->supervisors);
     printf("nodes        %" G_GUINT64_FORMAT "\n", description->nodes);
@@ -494,9 +495,9 @@ static bool restore(GMappedFile *file, const char *path, GError **error)
         bool local = address_is_loopback(options.raft) && address_is_loopback(options.http);
         const char *tls = local ? "" : " --tls-ca FILE --tls-cert FILE --tls-key FILE";
         const char *key = description->n_secrets_keys > 0 ? " --secrets-key-file FILE" : "";
-        printf("server %" G_GINT64_FORMAT " has the state of index %" G_GUINT64_FORMAT
-               ", with %" G_GUINT64_FORMAT " children, and is the only member of its cluster.\n",
-               options.id, description->index, description->children);
+        printf("server %" G_GINT64_FORMAT " has the state of the backup, with %" G_GUINT64_FORMAT
+               " children, and is the only member of its cluster.\n",
+               options.id, description->children);
         if (state_authority(state) != NULL)
             puts("To start it, give it its file secrets.key, and run 'brood init'.\n"
                  "Add other servers with 'brood join --server', with empty data directories.");

@@ -42,7 +42,7 @@ const struct command state_show_command = {
     .name = "state show",
     .summary = "Print the stored state of a child or key",
     .usage = "NAME [OPTION...]",
-    .description = "Prints the stored state as JSON. A sleeping worker is not woken.",
+    .description = "Prints the stored state as JSON. A sleeping key is not woken.",
     .arguments = {1, 1},
     .run = run_show,
 };

@@ -230,7 +230,7 @@ static const struct cli_option create_options[] = {
     {"admin", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__ADMIN], "SCOPE"),
      "Like --deploy, and may manage tokens; the scope 'all' grants full access"},
     {"call", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__CALL], "SCOPE"),
-     "Like --visit, and may send messages and calls, and wake any on-demand worker"},
+     "Like --visit, and may send messages and calls, and wake any key"},
     {"visit", 0, OPTION_TEXTS(&options.scopes[BROOD__RULE__RIGHT__VISIT], "SCOPE"),
      "May only wake and reach what is exposed, as 'brood proxy' does"},
     {"metrics", 0, OPTION_FLAG(&options.metrics),

@@ -355,6 +355,12 @@ static void show_spec(const Brood__ChildSpec *spec, const char *user)
     if (spec->channel) show_field("channel", "yes");
 }
 
+/* Only -o wide shows the numbers by which brood orders its own work, such as epochs. */
+static bool is_wide(void)
+{
+    return global_options.output == OUTPUT_WIDE;
+}
+
 static void show_schedule(const Brood__Schedule *schedule, const Brood__ScheduleStatus *status)
 {
     if (schedule == NULL || status == NULL) return;
@@ -429,7 +435,7 @@ void show_child(const Brood__Child *child, const Brood__Worker *worker, const ch
     text_field("name", spec->name);
     text_field("state", message);
     text_field("url", url);
-    text_field("replica of", spec->service);
+    text_field(child->key != NULL ? "key of" : "replica of", spec->service);
     pairs_field("parameters", child->parameters, child->n_parameters);
     if (worker != NULL) show_key(worker);
     show_inbox(spec->name, child->inbox);
@@ -450,7 +456,7 @@ void show_child(const Brood__Child *child, const Brood__Worker *worker, const ch
     text_field("address", child->address);
     ports_field("ports", child->ports, child->n_ports);
     release_field(child->release);
-    if (child->epoch > 0) {
+    if (is_wide() && child->epoch > 0) {
         show_field("epoch", "%" PRIu64 ", incarnation %u, fence %" PRIu64, child->epoch,
                    child->incarnation, child->fence);
     }
@@ -461,7 +467,7 @@ void show_child(const Brood__Child *child, const Brood__Worker *worker, const ch
     text_field("failure", ENUM_TEXT(child, failure));
     words_field("tried nodes", child->tried_nodes, child->n_tried_nodes);
     text_field("restart at", time_text(child->restart_at).text);
-    text_field("containment", ENUM_TEXT(child, containment));
+    if (is_wide()) text_field("containment", ENUM_TEXT(child, containment));
     words_field("limits", child->limits_in_force, child->n_limits_in_force);
     show_usage(usage);
     show_spec(spec, child->user);
@@ -498,7 +504,7 @@ void show_place(const Brood__Name *place)
     }
     text_field("state", ENUM_TEXT(place, state));
     if (place->pid > 0) show_field("pid", "%d", place->pid);
-    if (place->epoch > 0) {
+    if (is_wide() && place->epoch > 0) {
         show_field("epoch", "%" PRIu64, place->epoch);
         show_field("fence", "%" PRIu64, place->fence);
     }
@@ -528,7 +534,7 @@ void show_service(const Brood__Service *service)
         show_field("problem", "%s; for advice, run 'brood status %s'", detail, service->name);
     }
     if (service->on_demand)
-        show_field("workers", "%u awake, %u asleep, %" PRIu64 " bytes of state", service->replicas,
+        show_field("keys", "%u awake, %u asleep, %" PRIu64 " bytes of state", service->replicas,
                    service->sleeping, service->state_bytes);
     else
         show_field("replicas", "%u of %u are ready%s", service->ready, service->count,
@@ -546,10 +552,10 @@ void show_service(const Brood__Service *service)
 
 char *event_line(const Brood__Event *event)
 {
-    GString *text = g_string_new(NULL);
-    g_string_append_printf(text, "%s %8" PRIu64 "  %-10s %-20s %s", time_text(event->at).text,
-                           event->index, ENUM_TEXT(event, topic), text_or(event->name, "-"),
-                           text_or(event->type, "-"));
+    GString *text = g_string_new(time_text(event->at).text);
+    if (is_wide()) g_string_append_printf(text, " %8" PRIu64, event->index);
+    g_string_append_printf(text, "  %-10s %-20s %s", ENUM_TEXT(event, topic),
+                           text_or(event->name, "-"), text_or(event->type, "-"));
     const char *state = text_or(event->state, NULL), *before = text_or(event->previous_state, NULL);
     if (state != NULL && before != NULL && strcmp(state, before) != 0)
         g_string_append_printf(text, "  %s -> %s", before, state);

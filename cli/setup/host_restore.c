@@ -280,9 +280,8 @@ bool host_restore_write(struct host_restore *restore, GError **error)
     g_autofree char *id_text = g_strdup_printf("%" G_GUINT64_FORMAT, id);
     daemon_set(&host->server, "id", id_text);
     daemon_set(&host->server, "join", NULL);
-    printf("Restored the state of index %" G_GUINT64_FORMAT ", with %" G_GUINT64_FORMAT
-           " children.\n",
-           description->index, description->children);
+    printf("Restored the state of the backup, with %" G_GUINT64_FORMAT " children.\n",
+           description->children);
     return true;
 }
 

@@ -296,17 +296,12 @@ static void print_step(struct rollout_log *log, const Brood__Rollout *rollout,
     print_timed(log, stdout, text_or(step->surge, step->name), step->reason, "");
 }
 
-/* A rollback removes a surge replica, and a child that the release has created. After that, only
- * the rollout leads to their output. For g_free. */
+/* The rollout leads to the output of its own processes, also after a rollback has replaced or
+ * removed them. That of a large one would bury the failure. For g_free. */
 static char *logs_command_for(const Brood__Rollout *rollout, const Brood__FailingChild *child)
 {
-    EACH_REPEATED (const Brood__RolloutStep, step, rollout, children) {
-        if (g_strcmp0(step->name, child->name) != 0) continue;
-        if (step->action == STEP_ACTION(CREATE) && !step->has_job_epoch) break;
-        return g_strdup_printf("brood logs %s --epoch %" PRIu64, advice_word(child->name).text,
-                               child->epoch);
-    }
-    return g_strconcat("brood logs ", rollout->id, NULL);
+    if (!is_summarized(rollout)) return g_strconcat("brood logs ", rollout->id, NULL);
+    return g_strdup_printf("brood logs %s --node %s", advice_word(child->name).text, child->node);
 }
 
 static void print_failure(struct rollout_log *log, const Brood__Rollout *rollout,

@@ -29,11 +29,16 @@ def all_help(cluster, *words):
 def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     pages = dict(all_help(cluster))
     top = listed(pages.pop(""))
-    assert 30 <= len(top) <= 41
+    assert 30 <= len(top) <= 44
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
     # The list of machines has all that is known about one.
-    assert missing == {"machine show", "secret show", "rollout rm", "cluster ls", "cluster rm"}
+    # A child and its state are listed by `ps`, and files are removed together with their owner.
+    assert missing == {
+        *("machine show", "secret show", "rollout rm", "cluster ls", "cluster rm"),
+        *("child ls", "child show", "child rm", "state ls", "files show", "files rm"),
+    }
+    assert not set(listed(pages["child"])) & set(top)
 
     meanings = collections.defaultdict(set)
     for text in pages.values():
@@ -54,7 +59,7 @@ def test_other_spellings_mean_the_same_and_yaml_equals_json(cluster):
     output("run node --every 1h -- true")
     for wanted, *lines in (
         ("n1", "node ls", "nodes", "node list", "ls nodes", "get node n1", "node -o json show n1"),
-        ("web", "name group show shop", "groups shop", "service show web", "ps -n n1 -gshop"),
+        ("web", "name group show shop", "groups shop", "service show web", "ps --node n1 -gshop"),
         ("node", "job ls", "get jobs", "show node", "job inspect node"),
         ("node web", "name ls", "children"),
     ):
@@ -111,7 +116,8 @@ reload site
 scale site 2
 scale site=2
 scale site => brood scale SERVICE COUNT
-scale site --replicas 3 => brood scale SERVICE COUNT
+scale site --replicas=2
+scale site 2 --replicas 3 => brood scale SERVICE COUNT
 rollout status site
 rollout history site
 history site
@@ -130,9 +136,27 @@ apps
 rollback site 1 => --to RELEASE
 call counter alice 5 => NAME[/KEY] JSON
 logs counter alice => NAME[/KEY]
-workers counter => brood ps SERVICE
 worker ls counter => brood ps SERVICE
-keys counter => brood ps SERVICE
+ps -a
+get pods -A
+describe pod site-0
+app show site
+logs site --lines 5
+exec site ls -l
+exec -i site -T test -- = --
+exec site -- test -- = --
+child ls => brood ps
+delete pod site => brood rm
+rm -f site => brood rm NAME
+rm pod site => nothing was changed
+apps destroy site => brood rm NAME
+env set site A=b => set 'env' in the manifest
+domains:add example.com => set 'expose' in the manifest
+ps:scale site=2 => brood scale
+logs --app site => give the name as an argument
+get pods -n default => no namespaces
+history site/a => brood files ls
+frobnicate => apply
 secret create password - => brood secret set APPLICATION SECRET
 ssh site => brood exec NAME -- sh
 port-forward site 8080:http => brood proxy
@@ -156,6 +180,65 @@ def test_a_first_guess_works_or_names_the_right_form(cluster):
     assert not wrong, "\n".join(wrong)
 
 
+def test_a_service_may_be_called_like_a_noun_and_its_keys_are_called_keys(cluster):
+    spec = {"count": "on_demand", "command": ["sleep", "1000"], "ready": {"stable_ms": 1}}
+    for name in ("files", "state"):
+        cluster.put_untried_service(name, spec)
+        check(cluster, DONE, "start", f"{name}/ann")
+        for verb in ("describe", "get"):
+            assert re.search(r"^keys +1 awake", check(cluster, DONE, verb, name), re.M)
+        for line in ("keys", "ls", "key ls"):
+            assert check(cluster, DONE, *line.split(), name, "-oname") == f"{name}/ann\n"
+        check(cluster, DONE, "logs", name)
+        for line in ("show", "ps", "logs", "restart", "rm", "files ls", "state show"):
+            assert f"key '{name}/bob' not found" in cluster.run(*line.split(), f"{name}/bob").stderr
+        check(cluster, DONE, "delete", name)
+    assert check(cluster, DONE, "ls", "-oname") == ""
+    assert "'brood ls' lists" in cluster.run("restart", "all").stderr
+
+
+EVERYDAY = """apply -f site.yaml
+restart site
+child move site-0
+logs site-0
+ps
+ps site
+ls
+top
+show site
+show site-0
+show n1
+name show site-0
+node ls
+node show n1
+machine ls
+cluster show
+history site
+rollout ls
+files ls site-0
+node drain n1
+status
+events"""
+
+
+@pytest.mark.cluster(servers=1, agents=2)
+def test_only_wide_output_shows_the_internal_numbers(cluster):
+    internal = re.compile(r"\b(epoch|incarnation|index|term|fenc|containment|session)", re.I)
+    failed = cluster.run("apply", "-f", "-", stdin="{name: bad, command: [ls, /absent]}")
+    outputs = [failed.stdout + failed.stderr]
+    for line in EVERYDAY.splitlines():
+        done = cluster.run(*line.replace("site.yaml", "-").split(), stdin=SITE % 1000)
+        assert done.returncode != USAGE, done.stderr
+        outputs.append(done.stdout + done.stderr)
+    assert not [line for line in "".join(outputs).splitlines() if internal.search(line)]
+    assert not re.search(r"Z +\d+ ", outputs[-1]), "the index of an event"
+
+    advice = re.search("For its output, run: brood (.*)", failed.stderr)[1]
+    assert "/absent" in check(cluster, DONE, *advice.split())
+    assert "incarnation" in check(cluster, DONE, "show", "site-0", "-o", "wide")
+    assert re.search(r"Z +\d+ ", check(cluster, DONE, "events", "-o", "wide"))
+
+
 def test_run_with_the_name_of_a_service_points_to_like(cluster):
     check(cluster, DONE, "apply", "-f", "-", stdin=SITE % 1000)
     done = cluster.run("run", "site", "--", "true")
@@ -171,6 +254,12 @@ def test_a_guessed_route_names_the_right_one(cluster):
         ("PUT", "/v1/secrets/password", "PATCH /v1/applications/NAME/secrets"),
         ("GET", "/v1/service/web", "use /v1/services/{name}"),
         ("GET", "/v1/nodes/n1/dta", "use /v1/nodes/{name}/data"),
+        ("GET", "/v1/status/leader", "GET /v1/cluster"),
+        ("GET", "/v1/keys", "GET /v1/services/SERVICE/keys"),
+        ("GET", "/v1/services/files/workers/ann", "/v1/services/SERVICE/keys/KEY"),
+        ("GET", "/v1/services/files/keys/ann/logs", "/v1/children/SERVICE%2FKEY/logs"),
+        ("GET", "/v1/children/files/ann", "SERVICE%2FKEY"),
+        ("POST", "/v1/children/web/kill", "signal"),
         ("GET", "/health", "GET /healthz"),
         ("GET", "/v1/kittens", "GET /v1 lists the main paths"),
     ):

@@ -118,7 +118,7 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
         )
 
     says(2, "did you mean 'brood status'?", "alerts")
-    says(2, "did you mean 'brood logs'?", "log", "web")
+    says(2, "did you mean 'brood logs'?", "lgs", "web")
     says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
     says(2, "unknown command 'agent stop'", "agent", "stop")
     says(
@@ -213,7 +213,7 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=2)
-def test_logs_of_a_moved_child_point_to_its_earlier_epoch(cluster):
+def test_logs_of_a_moved_child_point_to_its_earlier_node(cluster):
     before = cluster.put(
         {
             "name": "web",
@@ -224,7 +224,7 @@ def test_logs_of_a_moved_child_point_to_its_earlier_epoch(cluster):
     assert cluster.run("logs", "web").stderr == "", "what is said of one that has always been here"
     cluster.api("POST", "/v1/children/web/move?wait=running")
     said = cluster.run("logs", "web").stderr
-    hint = f"brood logs web --epoch {before['epoch']}"
+    hint = f"brood logs web --node {before['node']}"
     assert f"is on node {before['node']}; run '{hint}'\n" in said, f"'{hint}' is not in: {said}"
     wait_until(
         "that shows it",
