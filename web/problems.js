@@ -48,6 +48,10 @@ function awayProblem({connection, cluster, heardAt}) {
   };
 }
 
+// A server without a machine name has its id as the subject.
+const subjectName = ({subject_type: type, subject}) =>
+    type === 'server' && /^\d+$/.test(subject) ? `server ${subject}` : subject;
+
 function serverProblems(store, now) {
   const {items, omitted, error} = store.problems;
   // A problem's action depends on the state of its first child.
@@ -60,7 +64,7 @@ function serverProblems(store, now) {
   const lineOf = (item) => ({
     key: item.id,
     level: levels[item.severity],
-    title: item.title + (item.subject ? `: ${item.subject}` : ''),
+    title: item.title + (item.subject ? `: ${subjectName(item)}` : ''),
     reason: item.detail,
     advice: item.advice,
     href: addresses[item.subject_type]?.(item.subject),
@@ -179,8 +183,8 @@ function foldByCode(items, lineOf) {
     return {
       key: `group/${code}`,
       level: levels[first.severity],
-      title: `${first.title}: ${listNames(members.map(({subject}) => subject), count)}`,
-      reason: `${first.subject}: ${first.detail}`,
+      title: `${first.title}: ${listNames(members.map(subjectName), count)}`,
+      reason: `${subjectName(first)}: ${first.detail}`,
       count,
       members: members.slice(0, members_max).map(lineOf)
     };
