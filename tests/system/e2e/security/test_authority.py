@@ -37,7 +37,7 @@ def test_a_rotation_waits_for_absent_servers_and_survives_its_leader(cluster):
     (first,), token = bundles(cluster), cluster.join_token()
     cluster.server(3).stop()
     cluster.wait_leader()
-    assert "server 3" in run(cluster, "cluster", "rotate-ca", "-t", "0s", status=7), "it is named"
+    assert "server n3" in run(cluster, "cluster", "rotate-ca", "-t", "0s", status=7), "it is named"
     cluster.api("POST", "/v1/cluster/ca/rotate", status=204)
     cluster.server(cluster.wait_leader()).end()
     cluster.start()

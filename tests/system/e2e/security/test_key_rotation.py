@@ -124,7 +124,7 @@ def test_a_rotation_survives_a_power_cut_and_waits_for_a_server_that_is_off(clus
     run(cluster, "cluster", "rotate-key", "-t", "0s", status=7)
     wait_until(
         "only server 3 is missing",
-        lambda: "server 3" in run(cluster, "cluster", "rotate-key", "-t", "0s", status=7),
+        lambda: "server n3" in run(cluster, "cluster", "rotate-key", "-t", "0s", status=7),
     )
     assert keys_of(cluster, 1)[0] == old
     cluster.server(1).end()
