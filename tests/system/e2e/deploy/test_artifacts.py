@@ -596,7 +596,7 @@ def test_blobs_outlive_the_replacement_of_their_server(cluster):
     cluster.start()
     refusal = cluster.api("DELETE", "/v1/machines/n1", status=409)
     assert (
-        refusal["retryable"] and "server 2 has not copied" in refusal["detail"]
+        refusal["retryable"] and "server n2 has not copied" in refusal["detail"]
     ), f"the removal of the last copy: {refusal}"
     for server in 1, 2:
         verdict = cluster.api("GET", f"{outcome}&stale", server=server)
