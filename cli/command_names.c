@@ -426,8 +426,9 @@ static const char *nearest_command(const struct command *noun, const char *word)
     for (const struct command *const *row = commands; *row != NULL; row++) {
         if ((*row)->summary == NULL || (noun != NULL && command_word_under(*row, noun) == NULL))
             continue;
+        const char *before = nearest.known;
         nearest_consider(&nearest, last_word((*row)->name));
-        if (nearest.known == last_word((*row)->name)) name = (*row)->name;
+        if (nearest.known != before) name = (*row)->name;
     }
     return name;
 }

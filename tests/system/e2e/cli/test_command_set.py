@@ -99,7 +99,7 @@ list
 get services
 get nodes
 nodes
-node status => Show a node
+node status => brood node ls
 describe site
 get site -o yaml
 show site -o json

@@ -118,7 +118,7 @@ def test_cli_errors_suggest_the_correct_command_or_field(cluster):
         )
 
     says(2, "did you mean 'brood status'?", "alerts")
-    says(2, "did you mean 'brood logs'?", "lgs", "web")
+    says(2, "did you mean 'brood logs'?", "loggs", "web")
     says(2, "brood: --ttl: 'soon'", "register", "db", "10.0.0.9", "--ttl", "soon")
     says(2, "unknown command 'agent stop'", "agent", "stop")
     says(

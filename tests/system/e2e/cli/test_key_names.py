@@ -65,6 +65,7 @@ WORKS = {
     "name show": ("{}", "{}", "{}", None),
     "node data rm": ("{node} {}", IN_USE, IN_USE, None),
     "ps": ("{}", "{}  running", "{}  asleep", None),
+    "ls": ("{}", "{}  running", "{}  asleep", None),
     "reload": ("{}", "{}: reloaded", REFUSED, None),
     "restart": ("{}", "{}: running", "{}: asleep", None),
     "rm": ("{} --purge", "{}: removed", "{}: removed", DELETED),
