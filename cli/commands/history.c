@@ -9,6 +9,7 @@
 #include "cli/resource.h"
 #include "cli/standard_streams.h"
 #include "lib/base/message.h"
+#include "lib/model/advice.h"
 #include "lib/model/json/json.h"
 #include "lib/model/manifest/manifest.h"
 #include "lib/model/manifest/readable.h"
@@ -115,7 +116,8 @@ static int run_history(const struct invocation *call)
     if (resource_is_worker(name))
         return command_fail(EXIT_USAGE,
                             "a key has the releases of its service; for the versions of its data, "
-                            "run 'brood files ls SERVICE/KEY'");
+                            "run 'brood files ls %s'",
+                            advice_word(name).text);
     uint64_t number = 0;
     if (call->count > 1 && !parse_release(call->arguments[1], &number)) return EXIT_USAGE;
     int exit_code = resource_find_application(call->api, &name, &(bool){false});
