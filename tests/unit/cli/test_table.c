@@ -140,7 +140,7 @@ START_TEST(an_event_is_a_line)
                         "code 1\\nboom\",\"pid\":null}");
     g_autofree char *line = event_line(event);
     ck_assert_str_eq(line,
-                     "2026-01-31T12:00:00.250Z       12  child      web                  state  "
+                     "2026-01-31T12:00:00.250Z  child      web                  state  "
                      "running -> backoff on n1: exit code 1 boom");
     message_autofree Brood__Event *empty = decode_response(&brood__event__descriptor, "{}");
     g_autofree char *other = event_line(empty);
