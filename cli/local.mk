@@ -81,7 +81,6 @@ cli_libcli_a_SOURCES = \
 	cli/output/field_text.c cli/output/field_text.h \
 	cli/output/release_text.c cli/output/release_text.h \
 	cli/output/show.c cli/output/show.h \
-	cli/output/supervisor_text.c cli/output/supervisor_text.h \
 	cli/output/progress.c cli/output/progress.h \
 	cli/output/table.c cli/output/table.h \
 	cli/output/terminal_filter.c cli/output/terminal_filter.h \

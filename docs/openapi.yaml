@@ -506,7 +506,7 @@ paths:
         required: true
         content:
           application/json:
-            schema: {"$ref": "#/components/schemas/SupervisorSpec"}
+            schema: {"$ref": "#/components/schemas/ApplicationSettings"}
             example: {"strategy": "one_for_one", "max_children": 10, "max_restarts": 5, "max_seconds": 60, "on_limit": "stop_child"}
       responses:
         "200":
@@ -6634,7 +6634,7 @@ components:
         cluster_name: {"type": "string", "nullable": true, "description": "The cluster that the plan is for; null if it has no name."}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
-        supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/SupervisorStep"}, "description": "What happens to the restart strategy and limits of each application that the manifests name."}
+        supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/ApplicationStep"}, "description": "What happens to the restart strategy and limits of each application that the manifests name."}
         index: {"type": "integer", "format": "int64"}
         result: {"$ref": "#/components/schemas/Rollout"}
         urls: {"type": "array", "items": {"$ref": "#/components/schemas/WorkloadUrl"}, "description": "Only with `wait`: where visitors reach the exposed workloads."}
@@ -7902,7 +7902,7 @@ components:
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/Supervisor"}}
         next_cursor: {"type": "string", "nullable": true}
-    SupervisorSpec:
+    ApplicationSettings:
       type: "object"
       additionalProperties: false
       properties:
@@ -7912,7 +7912,7 @@ components:
         max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
         max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, by default 5."}
         on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
-    SupervisorStep:
+    ApplicationStep:
       type: "object"
       description: "What a release does to an application's settings or to the order of its children."
       required: ["name", "action"]

@@ -58,7 +58,6 @@ http_libhttp_a_SOURCES = \
 	http/api/snapshot.c \
 	http/api/inboxes.c \
 	http/api/states.c \
-	http/api/supervisors.c \
 	http/api/targets.c \
 	http/api/tokens.c \
 	http/api/traffic.c \

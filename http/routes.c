@@ -14,7 +14,6 @@
 #define NAME "/v1/names/{name}"
 #define SERVICE "/v1/services/{name}"
 #define WORKER SERVICE "/keys/{key}"
-#define SUPERVISOR "/v1/supervisors/{name}"
 
 #define WAIT "wait", "timeout_ms"
 #define WAITS(GOAL) .goal = GOAL_##GOAL, .parameters = {WAIT}
@@ -120,6 +119,9 @@ static const struct route rows[] = {
           .parameters = {"application", "jobs", "removed", PAGES}),
     ROUTE(GET, "/v1/applications/{name}", READ, EACH, applications_get,
           .interest = applications_interest, .parameters = {"workloads_after"}),
+    ROUTE(PUT, "/v1/applications/{name}", DEPLOY, APPLICATION, applications_put, .takes_yaml = true),
+    ROUTE(POST, "/v1/applications/{name}/children", DEPLOY, EACH, children_create, WAITS_STABLE(RUNNING),
+          .takes_yaml = true),
     ROUTE(GET, "/v1/applications/{name}/releases", READ, EACH, releases_list,
           .interest = applications_interest),
     ROUTE(GET, "/v1/applications/{name}/releases/{number}", READ, EACH, releases_get,
@@ -152,15 +154,6 @@ static const struct route rows[] = {
     ROUTE_AT(HERE, POST, WORKER "/call", CALL, CHILD, workers_message, AWAITS_REPLY,
              .parameters = {"timeout_ms"}),
 
-    ROUTE(GET, "/v1/supervisors", READ, EACH, supervisors_list, WATCHES(SUPERVISORS),
-          .parameters = {PAGES}),
-    ROUTE(GET, SUPERVISOR, READ, APPLICATION, supervisors_get, WATCHES(SUPERVISOR)),
-    ROUTE(PUT, SUPERVISOR, DEPLOY, APPLICATION, supervisors_put, .takes_yaml = true),
-    ROUTE(DELETE, SUPERVISOR, DEPLOY, APPLICATION, supervisors_delete,
-          .goal = GOAL_SUPERVISOR_REMOVED, .parameters = {WAIT, "force"}),
-    ROUTE(POST, SUPERVISOR "/children", DEPLOY, EACH, children_create, WAITS_STABLE(RUNNING),
-          .takes_yaml = true),
-
     /* A group is created, changed and removed only through its members. */
     ROUTE(GET, "/v1/groups", READ, EACH, groups_list, WATCHES(CHILDREN), .parameters = {PAGES}),
     ROUTE(GET, GROUP, READ, EACH, groups_get, .interest = group_interest,
@@ -179,8 +172,9 @@ static const struct route rows[] = {
           INTERRUPTS(STOPPED)),
     ROUTE(POST, "/v1/applications/{name}/restart", OPERATE, EACH, ON_APPLICATION(RESTART),
           INTERRUPTS(DEPLOYED)),
-    ROUTE(DELETE, "/v1/applications/{name}", DEPLOY, EACH, ON_APPLICATION(REMOVE),
-          INTERRUPTS(REMOVED)),
+    ROUTE(DELETE, "/v1/applications/{name}", DEPLOY, EACH, applications_delete,
+          .action = BROOD__WORKLOAD_REQUEST__KIND__REMOVE, .goal = GOAL_REMOVED,
+          .parameters = {WAIT, "abort_release", "force", "forget"}),
     ROUTE(POST, "/v1/workloads", OPERATE, EACH, workloads_act, .goal = GOAL_RUNNING,
           .parameters = {WAIT, "stable_ms", "abort_release", "force"}),
     ROUTE(GET, "/v1/outcome", READ, EACH, outcome_get, .asks_outcome = true,

@@ -8,7 +8,7 @@ from model import SchemaError, format_amount
 
 TABLES = {
     "ChildSpec": "child_spec",
-    "SupervisorSpec": "supervisor_spec",
+    "ApplicationSettings": "application_settings",
     "Release": "release",
     "NameSpec": "name_spec",
 }

@@ -88,7 +88,7 @@ static void print_plan(const Brood__ApplyResponse *report)
     printf("%u created, %u updated, %u deleted, %u unchanged", plan_count(report, "create"),
            plan_count(report, "update"), plan_count(report, "delete"), plan_count(report, "none"));
     if (report->cluster_name != NULL) printf(" in cluster %s", report->cluster_name);
-    EACH_REPEATED (const Brood__SupervisorStep, step, report, supervisors) {
+    EACH_REPEATED (const Brood__ApplicationStep, step, report, applications) {
         if (g_strcmp0(step->action, "none") != 0)
             printf("; application %s: %s", step->name, step->action);
     }

@@ -166,16 +166,16 @@ static cJSON *take_entries(cJSON *export)
     return entries;
 }
 
-/* A plan, and the values that change in each supervisor, for which its message has no field. */
+/* A plan, and the values that change in each application, for which its message has no field. */
 struct differences {
     apply_report report;
-    cJSON *supervisor_diffs; /* see plan_text */
+    cJSON *settings_diffs; /* see plan_text */
 };
 
 static void differences_clear(struct differences *differences)
 {
     apply_report_clear(&differences->report);
-    cJSON_Delete(differences->supervisor_diffs);
+    cJSON_Delete(differences->settings_diffs);
 }
 
 /* Compares two manifest objects, either of which may be NULL, and returns the action. Appends a
@@ -214,7 +214,7 @@ static void compare_exports(cJSON *from, cJSON *to, struct differences *differen
     cJSON *json = cJSON_CreateObject();
     differences->report = (apply_report){report, json};
     cJSON *steps = cJSON_AddArrayToObject(json, "plan");
-    cJSON *supervisor_steps = cJSON_AddArrayToObject(json, "supervisors");
+    cJSON *application_steps = cJSON_AddArrayToObject(json, "applications");
     g_autoptr(cJSON) before = take_entries(from);
     g_autoptr(cJSON) after = take_entries(to);
     JSON_EACH (entry, after)
@@ -228,12 +228,12 @@ static void compare_exports(cJSON *from, cJSON *to, struct differences *differen
     const char *application = json_string(settings, "application");
     if (application != NULL) {
         cJSON *diff = NULL;
-        Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
+        Brood__ApplicationStep *step = message_new(&brood__application_step__descriptor);
         step->name = g_strdup(application);
         step->action =
-            g_strdup(compare(supervisor_steps, application, old_settings, settings, &diff));
-        MESSAGE_APPEND(report, supervisors, step);
-        json_put(differences->supervisor_diffs, application, cJSON_Duplicate(diff, true));
+            g_strdup(compare(application_steps, application, old_settings, settings, &diff));
+        MESSAGE_APPEND(report, applications, step);
+        json_put(differences->settings_diffs, application, cJSON_Duplicate(diff, true));
         if (strcmp(step->action, "none") != 0) report->changed = true;
     }
     cJSON_AddBoolToObject(json, "changed", report->changed);
@@ -267,13 +267,13 @@ static cJSON *diff_of_new(const Brood__ChildSpec *spec)
 }
 
 /* Returns NULL if the difference cannot be determined. */
-static cJSON *diff_of_supervisor(struct api *api, const Brood__SupervisorSpec *spec)
+static cJSON *diff_of_settings(struct api *api, const Brood__ApplicationSettings *spec)
 {
     g_auto(api_response) response = {0};
-    if (!api_read(api, "/v1/supervisors/{}", spec->name, &response)) return NULL;
+    if (!api_read(api, "/v1/applications/{}", spec->name, &response)) return NULL;
     message_autofree ProtobufCMessage *now =
-        api_decode(&response, &brood__supervisor_spec__descriptor);
-    message_autofree Brood__SupervisorSpec *next = supervisor_canonical_copy(spec);
+        api_decode(&response, &brood__application_settings__descriptor);
+    message_autofree Brood__ApplicationSettings *next = supervisor_canonical_copy(spec);
     if (now == NULL) return NULL;
     g_autoptr(cJSON) from = json_encode(now), to = json_encode(&next->base);
     return json_diff(from, to);
@@ -307,13 +307,13 @@ static void add_values(struct api *api, const struct manifest_set *set,
     struct manifest manifest;
     if (!manifest_from_json(body, &manifest, &(struct fault){0})) return;
     for (size_t i = 0; i < manifest.part_count; i++) {
-        const Brood__SupervisorSpec *spec = manifest.parts[i]->supervisor_spec;
-        if (spec == NULL || json_member(differences->supervisor_diffs, spec->name) != NULL)
+        const Brood__ApplicationSettings *spec = manifest.parts[i]->supervisor_spec;
+        if (spec == NULL || json_member(differences->settings_diffs, spec->name) != NULL)
             continue;
-        cJSON *diff = diff_of_supervisor(api, spec);
+        cJSON *diff = diff_of_settings(api, spec);
         if (diff == NULL) continue;
-        json_put(differences->supervisor_diffs, spec->name, cJSON_Duplicate(diff, true));
-        set_printed_diff(differences->report.json, "supervisors", spec->name, diff);
+        json_put(differences->settings_diffs, spec->name, cJSON_Duplicate(diff, true));
+        set_printed_diff(differences->report.json, "applications", spec->name, diff);
     }
     for (size_t i = 0; i < manifest.count; i++)
         add_new_values(&differences->report, manifest.children[i]);
@@ -347,7 +347,7 @@ static void print_differences(const struct differences *differences)
             if (g_strcmp0(step->action, "none") != 0) puts(text_or(step->name, ""));
     } else {
         enum plan_style style = terminal_has_colours() ? PLAN_COLOURED : PLAN_PLAIN;
-        g_autofree char *text = plan_text(report, differences->supervisor_diffs,
+        g_autofree char *text = plan_text(report, differences->settings_diffs,
                                           global_options.markdown ? PLAN_MARKDOWN : style);
         terminal_print(stdout, text);
     }
@@ -357,7 +357,7 @@ static int run_diff(const struct invocation *call)
 {
     if (manifest_set_is_given() == (call->count > 0)) return command_fail_usage(call);
     __attribute__((cleanup(differences_clear))) struct differences differences = {
-        .supervisor_diffs = cJSON_CreateObject()};
+        .settings_diffs = cJSON_CreateObject()};
     int exit_code = find_differences(call, &differences);
     if (exit_code != EXIT_DONE) return MAX(exit_code, EXIT_USAGE);
     print_differences(&differences);

@@ -4,7 +4,6 @@
 #include "cli/commands/workers.h"
 #include "cli/output/release_text.h"
 #include "cli/output/show.h"
-#include "cli/output/supervisor_text.h"
 #include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
@@ -458,50 +457,31 @@ static int print_service(struct api *api, const struct resource *resource)
     return EXIT_DONE;
 }
 
-/* Whether the application has only the default restart strategy, which needs no mention. */
-static bool is_plain(const Brood__Supervisor *supervisor)
+/* Prints the row that a node has in its list, and then its children. */
+static int show_node(const struct invocation *call, const char *name)
 {
-    return strcmp(ENUM_TEXT(supervisor, strategy), "one_for_one") == 0 &&
-           !supervisor->has_max_children && !supervisor->has_max_restarts;
-}
-
-/* Prints the row that a node or application has in its list, and then its children. */
-static int show_with_children(const struct invocation *call, const struct listing *listing,
-                              const char *name)
-{
-    g_autofree char *pattern = g_strconcat(listing->path, "/{}", NULL);
+    const struct listing *listing = nodes_command.data;
     g_auto(api_response) response = {0};
-    message_autofree void *item =
-        api_fetch(call->api, pattern, name, listing->columns->type, &response);
-    if (item == NULL) return api_fail(&response);
+    message_autofree void *node =
+        api_fetch(call->api, "/v1/nodes/{}", name, listing->columns->type, &response);
+    if (node == NULL) return api_fail(&response);
     if (!output_is_for_people()) return show_outcome(name, response.body, "");
-    if (listing == &supervisor_listing && is_plain(item)) return run_ps(call);
-    show_rows(listing->columns, &item, 1);
+    show_rows(listing->columns, &node, 1);
     putchar('\n');
     return run_ps(call);
 }
 
-/* Shows an application, and then its restart strategy and children. */
-static int show_supervisor(const struct invocation *call, const char *name)
+/* Prints an application, and then its children. */
+static int show_whole_application(const struct invocation *call, const char *name)
 {
-    g_auto(api_response) application = {0}, supervisor = {0};
-    bool is_application = api_read(call->api, "/v1/applications/{}", name, &application);
-    if (!is_application && application.status != 404) return api_fail(&application);
-    if (is_application && global_options.output == OUTPUT_JSON) {
-        if (!api_read(call->api, "/v1/supervisors/{}", name, &supervisor))
-            return api_fail(&supervisor);
-        json_put(supervisor.json, "application", g_steal_pointer(&application.json));
-        show_json(supervisor.json);
-        return EXIT_DONE;
-    }
-    if (is_application && output_is_for_people()) {
-        message_autofree Brood__Application *decoded =
-            api_decode(&application, &brood__application__descriptor);
-        if (decoded == NULL) return api_fail(&application);
-        show_application(decoded);
-        putchar('\n');
-    }
-    return show_with_children(call, &supervisor_listing, name);
+    g_auto(api_response) response = {0};
+    message_autofree Brood__Application *application =
+        api_fetch(call->api, "/v1/applications/{}", name, &brood__application__descriptor, &response);
+    if (application == NULL) return api_fail(&response);
+    if (!output_is_for_people()) return show_outcome(name, response.body, "");
+    show_application(application);
+    putchar('\n');
+    return run_ps(call);
 }
 
 /* Shows the application of a workload, unless it consists of that workload alone. */
@@ -558,9 +538,9 @@ static int run_show(const struct invocation *call)
     if (exit_code != EXIT_DONE) return exit_code;
     if (meaning->kind == BROOD__SELECTION__KIND__ROLLOUT) return rollouts_command.run(call);
     if (meaning->kind == BROOD__SELECTION__KIND__NODE)
-        return show_with_children(call, nodes_command.data, meaning->name);
+        return show_node(call, meaning->name);
     if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION)
-        return show_supervisor(call, meaning->name);
+        return show_whole_application(call, meaning->name);
     resource_autoclear struct resource resource = {.name = meaning->name, .is_exact = true};
     g_auto(api_response) response = {0};
     exit_code = resource_get(call->api, &resource, &response);

@@ -57,7 +57,7 @@ static bool put_child(struct api *api, const cJSON *spec, bool begins_run,
     g_autofree char *name = url_encode(json_string(spec, "name"));
     g_autofree char *above = url_encode(application == NULL ? "default" : application);
     g_autofree char *path =
-        options.new ? g_strconcat("/v1/supervisors/", above, "/children", NULL)
+        options.new ? g_strconcat("/v1/applications/", above, "/children", NULL)
                     : g_strconcat("/v1/children/", name, begins_run ? "/runs" : "", NULL);
     const char *replace = options.replace || options.adopt ? "true" : "false";
     const struct api_filter parameters[] = {{"replace", options.new ? NULL : replace},

@@ -61,7 +61,6 @@ static void print_description(const Brood__SnapshotDescription *description)
     printf("cluster      %s\n", description->cluster_id);
     printf("index        %" G_GUINT64_FORMAT "\n", description->index);
     printf("children     %" G_GUINT64_FORMAT "\n", description->children);
-    printf("supervisors  %" G_GUINT64_FORMAT "\n", description->supervisors);
     printf("nodes        %" G_GUINT64_FORMAT "\n", description->nodes);
     printf("names        %" G_GUINT64_FORMAT "\n", description->names);
     printf("blobs        %" G_GUINT64_FORMAT "\n", description->blobs);

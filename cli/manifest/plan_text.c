@@ -221,24 +221,24 @@ char *plan_steps_text(Brood__PlanStep *const *steps, size_t count)
     return g_string_free(text, FALSE);
 }
 
-static void add_supervisors(GString *text, enum plan_style style,
+static void add_applications(GString *text, enum plan_style style,
                             const Brood__ApplyResponse *report, const cJSON *diffs)
 {
-    EACH_REPEATED (const Brood__SupervisorStep, supervisor, report, supervisors) {
-        const char *action = supervisor->action;
+    EACH_REPEATED (const Brood__ApplicationStep, application, report, applications) {
+        const char *action = application->action;
         if (strcmp(action, "none") == 0) continue;
-        g_autofree char *line = g_strdup_printf("application %s: %s", supervisor->name, action);
+        g_autofree char *line = g_strdup_printf("application %s: %s", application->name, action);
         add_line(text, style, mark_of(action), line);
-        add_diff(text, style, json_member(diffs, supervisor->name));
+        add_diff(text, style, json_member(diffs, application->name));
     }
 }
 
-char *plan_text(const Brood__ApplyResponse *report, const cJSON *supervisor_diffs,
+char *plan_text(const Brood__ApplyResponse *report, const cJSON *settings_diffs,
                 enum plan_style style)
 {
     GString *text = g_string_new(NULL);
     const char *bold = style == PLAN_MARKDOWN ? "**" : "";
-    add_supervisors(text, style, report, supervisor_diffs);
+    add_applications(text, style, report, settings_diffs);
     add_steps(text, style, report->plan, report->n_plan);
     if (style == PLAN_MARKDOWN && text->len > 0)
         g_string_append(g_string_prepend(text, "```diff\n"), "```\n\n");

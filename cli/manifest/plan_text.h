@@ -8,9 +8,9 @@
 
 enum plan_style { PLAN_PLAIN, PLAN_COLOURED, PLAN_MARKDOWN };
 
-/* Neighbours with the same changes are shown together. `supervisor_diffs` is NULL, or an object
- * with a result of json_diff under the name of each supervisor. */
-char *plan_text(const Brood__ApplyResponse *report, const cJSON *supervisor_diffs,
+/* Neighbours with the same changes are shown together. `settings_diffs` is NULL, or an object
+ * with a result of json_diff under the name of each application. */
+char *plan_text(const Brood__ApplyResponse *report, const cJSON *settings_diffs,
                 enum plan_style style);
 /* Only the steps, in the plain style and without a summary. */
 char *plan_steps_text(Brood__PlanStep *const *steps, size_t count);

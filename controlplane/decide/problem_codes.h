@@ -27,7 +27,7 @@ ROW(RECOVERY_AWAITS_STORE, ERROR, CLUSTER, "The recovery is waiting for the stor
     "lost for good, select the servers' disks with 'brood cluster set --files-store'")
 
 /* Workloads. */
-ROW(SUPERVISOR_FAILED, ERROR, APPLICATION, "An application has stopped its children",
+ROW(APPLICATION_FAILED, ERROR, APPLICATION, "An application has stopped its children",
     "fix the cause, then start the application's children")
 ROW(WORKERS_DOWN, ERROR, SERVICE, "Every key of an on-demand service has failed",
     "fix the cause; the next request for a key tries again")

@@ -576,7 +576,7 @@ bool problem_search_step(struct problem_search *search, const struct state *stat
                 if (*record->reason != '\0' &&
                     selection_has_supervisor(search->selection, state, record->name) &&
                     access_supervisor(search->token, READ, record->name, NULL))
-                    problem_raise(search->list, PROBLEM_SUPERVISOR_FAILED, record->name, "%s",
+                    problem_raise(search->list, PROBLEM_APPLICATION_FAILED, record->name, "%s",
                                   record->reason);
                 if (!may_continue(search, record->name, 1)) break;
             }

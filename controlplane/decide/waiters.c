@@ -20,7 +20,7 @@ struct waiters {
 static bool kind_is_named(enum waiter_kind kind)
 {
     return kind == WAITER_CHILD || kind == WAITER_NAME || kind == WAITER_NODE ||
-           kind == WAITER_SUPERVISOR || kind == WAITER_ASSIGNMENTS;
+           kind == WAITER_ASSIGNMENTS;
 }
 
 /* ------------------------------------------------------------------ matching events */
@@ -98,18 +98,6 @@ static bool changes_node(const char *name, const struct event *event)
     return is_same_name(name, event->node) != is_same_name(name, event->previous_node);
 }
 
-static bool changes_supervisor(const char *name, const struct event *event)
-{
-    if (event->topic == BROOD__EVENT__TOPIC__APPLICATION) return is_same_name(name, event->name);
-    if (event->topic != BROOD__EVENT__TOPIC__CHILD) return false;
-    /* Its counts by state. */
-    bool moves = event->previous_application != NULL;
-    /* An event does not say whether its application is a workload of the default supervisor. */
-    bool may_be_own = !application_is_named(name) || is_same_name(name, event->application);
-    return (may_be_own && (moves || event->state != event->previous_state)) ||
-           is_same_name(name, event->previous_application);
-}
-
 bool waiter_interest_matches(const struct waiter_interest *interest, const struct event *event,
                              const struct waiter_groups *groups)
 {
@@ -122,7 +110,6 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
                is_same_name(interest->name, event->name);
     case WAITER_NAME: return changes_name(interest->name, event);
     case WAITER_NODE: return changes_node(interest->name, event);
-    case WAITER_SUPERVISOR: return changes_supervisor(interest->name, event);
     case WAITER_ASSIGNMENTS:
         return event->assignment && (is_same_name(interest->name, event->node) ||
                                      is_same_name(interest->name, event->previous_node));
@@ -133,10 +120,6 @@ bool waiter_interest_matches(const struct waiter_interest *interest, const struc
         return event->topic == BROOD__EVENT__TOPIC__NODE ||
                (event->topic == BROOD__EVENT__TOPIC__CHILD &&
                 g_strcmp0(event->node, event->previous_node) != 0);
-    case WAITER_SUPERVISORS:
-        return event->topic == BROOD__EVENT__TOPIC__APPLICATION ||
-               (event->topic == BROOD__EVENT__TOPIC__CHILD &&
-                (event->state != event->previous_state || event->previous_application != NULL));
     case WAITER_CLUSTER: return event->topic == BROOD__EVENT__TOPIC__CLUSTER;
     case WAITER_EVENTS:
         return (interest->topics & (1u << event->topic)) != 0 &&
@@ -272,7 +255,7 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken)
 {
     static const enum waiter_kind lists[] = {WAITER_CHILDREN, WAITER_GROUP,       WAITER_SERVICES,
-                                             WAITER_NODES,    WAITER_SUPERVISORS, WAITER_CLUSTER,
+                                             WAITER_NODES,    WAITER_CLUSTER,
                                              WAITER_EVENTS};
     guint from = woken->len;
 
@@ -283,10 +266,6 @@ void waiters_wake_event(struct waiters *waiters, const struct event *event,
         g_autofree char *replaced = surge_original_name(event->name);
         wake_list(waiters, WAITER_NAME, replaced, event, groups, woken);
     }
-    wake_list(waiters, WAITER_SUPERVISOR, event->name, event, groups, woken);
-    wake_list(waiters, WAITER_SUPERVISOR, event->application, event, groups, woken);
-    wake_list(waiters, WAITER_SUPERVISOR, event->previous_application, event, groups, woken);
-    wake_list(waiters, WAITER_SUPERVISOR, NO_APPLICATION, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->name, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->node, event, groups, woken);
     wake_list(waiters, WAITER_NODE, event->previous_node, event, groups, woken);

@@ -17,13 +17,11 @@ enum waiter_kind {
     WAITER_CHILD,       /* anything about the child `name`, or what is registered under it */
     WAITER_NAME,        /* the same, and about its surge replica or a service of that name */
     WAITER_NODE,        /* about the node `name`, including its number of children */
-    WAITER_SUPERVISOR,  /* about the supervisor `name`, including its counts */
     WAITER_ASSIGNMENTS, /* what the node `name` is to run */
     WAITER_CHILDREN,    /* a list of children: the filters below */
     WAITER_GROUP,       /* the members of `group` in `state`, and whatever has that name */
     WAITER_SERVICES,    /* `service` with its replicas, or all services of `application`, or all */
     WAITER_NODES,       /* the list of nodes */
-    WAITER_SUPERVISORS, /* the list of supervisors */
     WAITER_CLUSTER,     /* the cluster's settings and members */
     WAITER_EVENTS,      /* any event of `topics` (and of `name`, where it is set) */
 };

@@ -1,11 +1,15 @@
-/* applications.c — reads of /v1/applications: the list, one application, and its releases. */
+/* applications.c — /v1/applications: the list, one application, its settings, and its releases. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/api/waiting.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/views/application_views.h"
 
 #include <string.h>
@@ -40,6 +44,15 @@ static bool read_filter(struct request *request, struct filter *filter)
     return request_flag(request, "jobs", &filter->with_jobs);
 }
 
+/* One that a manifest has named is kept for a while after its last workload, for rollbacks. */
+static bool lists_empty(const struct application_view *view, const Brood__Application *shown,
+                        const struct filter *filter)
+{
+    if (shown->removed) return filter->with_removed;
+    if (view->settings == NULL || !view->is_supervisor) return false;
+    return filter->with_removed || !view->settings->by_manifest;
+}
+
 /* Returns NULL if the application is not listed. */
 static Brood__Application *describe_listed(const struct application_view *view,
                                            const struct filter *filter)
@@ -48,7 +61,7 @@ static Brood__Application *describe_listed(const struct application_view *view,
     message_autofree Brood__Application *shown =
         application_describe(view, &(struct application_query){0});
     if (shown->n_workloads == 0)
-        return shown->removed && filter->with_removed ? g_steal_pointer(&shown) : NULL;
+        return lists_empty(view, shown, filter) ? g_steal_pointer(&shown) : NULL;
     bool is_job = !view->is_supervisor && strcmp(shown->workloads[0]->kind, "job") == 0;
     return is_job && !filter->with_jobs ? NULL : g_steal_pointer(&shown);
 }
@@ -102,7 +115,87 @@ void applications_get(struct request *request)
     if (!lock_application(request, &view)) return;
     message_autofree Brood__Application *shown = application_describe(&view, &query);
     request_read_unlock(request);
+    request->response.etag = shown->modify_index;
+    request->response.outruns_etag = true; /* which covers only the settings */
     response_message(request, MHD_HTTP_OK, &shown->base);
+}
+
+static void put_done(struct request *request, struct apply_result *result)
+{
+    if (request->dry_run) {
+        response_put_action(request, MHD_HTTP_OK, result);
+        return;
+    }
+    message_autofree Brood__Application *shown = application_describe_written(
+        request_read_lock(request), request->caller.rules, result->supervisor);
+    request_read_unlock(request);
+    request->response.etag = shown->modify_index;
+    request->response.shown_index = result->index;
+    response_message(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, &shown->base);
+}
+
+struct settings_reading {
+    const char *name; /* in the path */
+    Brood__ApplicationSettings **spec;
+};
+
+static bool read_settings(const cJSON *body, void *data, struct fault *fault)
+{
+    const struct settings_reading *reading = data;
+    message_free(*reading->spec);
+    Brood__ApplicationSettings *spec = *reading->spec =
+        (void *)json_decode(&brood__application_settings__descriptor, body, "", fault);
+    if (spec == NULL) return false;
+    if (spec->name == NULL) spec->name = g_strdup(reading->name);
+    if (strcmp(spec->name, reading->name) == 0) return supervisor_check(spec, "", fault);
+    return fault_set(fault, FAULT_INVALID, "/name",
+                     "the name in the body must match '%s' in the path", reading->name);
+}
+
+void applications_put(struct request *request)
+{
+    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    struct settings_reading reading = {request->arguments[0], &put.spec};
+
+    if (!request_condition(request, &put.condition)) return;
+    if (request_read_spec(request, &brood__application_settings__descriptor, read_settings, &reading))
+        request_write(request, COMMAND(PUT_SUPERVISOR, .put_supervisor = &put), put_done);
+    message_free(put.spec);
+}
+
+static void delete_done(struct request *request, struct apply_result *result)
+{
+    Brood__WorkloadsResponse response = BROOD__WORKLOADS_RESPONSE__INIT;
+    g_autoptr(GPtrArray) steps = g_ptr_array_new();
+    message_autofree Brood__JsonValue *plan = render_plan(steps);
+    response.plan = plan;
+    request->response.shown_index = result->index;
+    if (!wait_begin(request, result, MHD_HTTP_OK, &response.base))
+        response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
+                         &response.base);
+}
+
+/* Removes the workloads in a release, which can be rolled back. The application itself is deleted
+ * only with `forget`, or if no workload and no way back is lost with it. */
+void applications_delete(struct request *request)
+{
+    Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
+    bool forget = false, force = false;
+    if (!request_flag(request, "forget", &forget)) return;
+    if (!request_flag(request, "force", &force)) return;
+    command.name = (char *)request->arguments[0];
+    bool is_unused = application_is_unused(request_read_lock(request), command.name);
+    request_read_unlock(request);
+    if (!forget && !is_unused) {
+        workloads_act_on_application(request);
+        return;
+    }
+    if (!request_check_empty(request)) return;
+    if (!request_condition(request, &command.condition)) return;
+    command.has_force = command.force = force;
+    command.has_if_unused = command.if_unused = !forget;
+    request->goal = GOAL_SUPERVISOR_REMOVED;
+    request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command), delete_done);
 }
 
 void releases_list(struct request *request)

@@ -399,7 +399,7 @@ static void create_done(struct request *request, struct apply_result *result)
     }
 }
 
-/* POST /v1/supervisors/{name}/children */
+/* POST /v1/applications/{name}/children */
 void children_create(struct request *request)
 {
     Brood__PutChild put = BROOD__PUT_CHILD__INIT;

@@ -35,7 +35,7 @@ struct entry {
 };
 
 struct section {
-    Brood__SupervisorSpec *supervisor; /* NULL: its settings are not exported */
+    Brood__ApplicationSettings *supervisor; /* NULL: its settings are not exported */
     GSequence *entries; /* those that are not written yet, in the order of compare_entries */
 };
 
@@ -118,7 +118,7 @@ static void add_entry(const struct export *export, struct section *section,
 static bool has_settings_to_export(const struct export *export,
                                    const struct supervisor_record *supervisor)
 {
-    Brood__SupervisorSpec plain = BROOD__SUPERVISOR_SPEC__INIT;
+    Brood__ApplicationSettings plain = BROOD__APPLICATION_SETTINGS__INIT;
     plain.name = supervisor->name;
     if (!application_is_named(supervisor->name) &&
         (export->application != NULL || supervisor_has_spec(supervisor, &plain)))
@@ -313,7 +313,7 @@ static cJSON *encode_entry(const struct entry *entry, const struct section *sect
 
 /* A manifest with the supervisor's settings, if it is not NULL. Its last member is `children`,
  * which takes ownership of `entry`, or is empty if that is NULL. */
-static cJSON *manifest_new(cJSON *entry, const Brood__SupervisorSpec *supervisor)
+static cJSON *manifest_new(cJSON *entry, const Brood__ApplicationSettings *supervisor)
 {
     cJSON *manifest =
         supervisor != NULL ? json_encode_set_fields(&supervisor->base) : cJSON_CreateObject();

@@ -12,8 +12,6 @@ typedef bool route_interest(struct request *request, struct waiter_interest *int
 route_handler groups_list, groups_get, names_list, names_members, groups_change;
 route_interest group_interest, name_members_interest;
 
-/* supervisors.c */
-route_handler supervisors_list, supervisors_get, supervisors_put, supervisors_delete;
 /* workloads.c */
 route_handler workloads_act, workloads_act_on_application;
 /* children.c */
@@ -63,7 +61,7 @@ route_handler groups_message;
 /* manifests.c */
 route_handler manifests_apply;
 /* applications.c */
-route_handler applications_list, applications_get, releases_list, releases_get;
+route_handler applications_list, applications_get, applications_put, applications_delete, releases_list, releases_get;
 bool applications_interest(struct request *request, struct waiter_interest *interest);
 /* rollouts.c */
 route_handler rollouts_list, rollouts_get, rollouts_act;

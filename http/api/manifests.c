@@ -32,10 +32,10 @@ static Brood__ApplyResponse *response_of(struct request *request, const struct a
     response->left_over = g_new(char *, response->n_left_over);
     for (size_t i = 0; i < response->n_left_over; i++)
         response->left_over[i] = g_strdup(result->left_over->pdata[i]);
-    response->n_supervisors = result->supervisors != NULL ? result->supervisors->len : 0;
-    response->supervisors = g_new(Brood__SupervisorStep *, response->n_supervisors);
-    for (size_t i = 0; i < response->n_supervisors; i++)
-        response->supervisors[i] = message_copy(result->supervisors->pdata[i]);
+    response->n_applications = result->supervisors != NULL ? result->supervisors->len : 0;
+    response->applications = g_new(Brood__ApplicationStep *, response->n_applications);
+    for (size_t i = 0; i < response->n_applications; i++)
+        response->applications[i] = message_copy(result->supervisors->pdata[i]);
     response->index = result->original_index != 0 ? result->original_index : result->index;
     return response;
 }

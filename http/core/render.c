@@ -517,68 +517,6 @@ char *render_node(const struct state *state, const struct node_record *node, con
     return json_encode_text(&message.base, NULL);
 }
 
-static void add_count(GPtrArray *entries, const char *key, size_t value)
-{
-    Brood__CountEntry *entry = message_new(&brood__count_entry__descriptor);
-    entry->key = g_strdup(key);
-    entry->value = (uint32_t)value;
-    g_ptr_array_add(entries, entry);
-}
-
-/* In the order of their names. */
-static void add_node_counts(GPtrArray *entries, GHashTable *by_node)
-{
-    guint count;
-    g_autofree gpointer *nodes = g_hash_table_get_keys_as_array(by_node, &count);
-    qsort(nodes, count, sizeof *nodes, compare_strings);
-    for (guint i = 0; i < count; i++)
-        add_count(entries, nodes[i], GPOINTER_TO_SIZE(g_hash_table_lookup(by_node, nodes[i])));
-}
-
-static void show_plan(const struct supervisor_record *supervisor,
-                      const struct supervisor_counts *counts, Brood__Supervisor__Plan *plan)
-{
-    plan->step = (char *)(supervisor->step == SIBLINGS_STOPPING ? "stopping" : "starting");
-    plan->reason = supervisor->restart_reason;
-    MESSAGE_SET(plan, begun_at, supervisor->restart_begun_ms);
-    MESSAGE_SET(plan, waiting, counts->waiting);
-}
-
-char *render_supervisor(const struct supervisor_record *supervisor,
-                        const struct supervisor_counts *counts, char **order)
-{
-    Brood__Supervisor message = BROOD__SUPERVISOR__INIT;
-    Brood__Supervisor__Counts shown = BROOD__SUPERVISOR__COUNTS__INIT;
-    Brood__Supervisor__Plan plan = BROOD__SUPERVISOR__PLAN__INIT;
-    g_autoptr(GPtrArray) by_state = g_ptr_array_new_with_free_func(message_free);
-    g_autoptr(GPtrArray) by_node = g_ptr_array_new_with_free_func(message_free);
-
-    message_borrow_fields(&message.base, &supervisor->spec->base);
-    message.reason = supervisor->reason;
-    message.order = order;
-    message.n_order = order != NULL ? g_strv_length(order) : 0;
-    if (supervisor->step != SIBLINGS_IDLE) {
-        show_plan(supervisor, counts, &plan);
-        message.plan = &plan;
-    }
-    for (int i = 0; i < CHILD_STATES; i++)
-        if (counts->by_state[i] > 0)
-            add_count(by_state, render_child_state((Brood__ChildState)i), counts->by_state[i]);
-    if (counts->by_node != NULL) add_node_counts(by_node, counts->by_node);
-    shown.by_state = (Brood__CountEntry **)by_state->pdata;
-    shown.n_by_state = by_state->len;
-    shown.by_node = (Brood__CountEntry **)by_node->pdata;
-    shown.n_by_node = by_node->len;
-    MESSAGE_SET(&shown, specs, counts->specs);
-    MESSAGE_SET(&shown, active, counts->active);
-    MESSAGE_SET(&shown, stopped, counts->stopped);
-    MESSAGE_SET(&shown, failed, counts->failed);
-    message.counts = &shown;
-    MESSAGE_SET(&message, create_index, supervisor->create_index);
-    MESSAGE_SET(&message, modify_index, supervisor->modify_index);
-    return json_encode_text(&message.base, NULL);
-}
-
 char *render_group(const char *name, size_t members, size_t running)
 {
     Brood__Group message = BROOD__GROUP__INIT;

@@ -42,9 +42,6 @@ char *render_external_name(const struct name_record *record);
 char *render_node(const struct state *state, const struct node_record *node, const char *stall,
                   const char *refusal, const Brood__MachineResources *resources,
                   int64_t lease_remaining_ms);
-/* With the read lock held, because `counts` points into the state. `order` may be NULL. */
-char *render_supervisor(const struct supervisor_record *supervisor,
-                        const struct supervisor_counts *counts, char **order);
 char *render_group(const char *name, size_t members, size_t running);
 char *render_event(const struct event *event);
 

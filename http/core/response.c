@@ -334,11 +334,11 @@ void response_refusal(struct request *request, const struct apply_result *result
         problem.service = &object;
         request->response.etag = result->service->modify_index;
     } else if (result->supervisor != NULL) {
-        struct supervisor_counts counts =
-            state_supervisor_counts(request_read_lock(request), result->supervisor->name);
-        text = render_supervisor(result->supervisor, &counts, NULL);
-        request_read_unlock(request); /* not sooner: `counts` points into the state */
-        problem.supervisor = &object;
+        message_autofree Brood__Application *application = application_describe_written(
+            request_read_lock(request), request->caller.rules, result->supervisor);
+        request_read_unlock(request);
+        text = json_encode_text(&application->base, NULL);
+        problem.application = &object;
         request->response.etag = result->supervisor->modify_index;
     } else if (result->node != NULL) {
         text = render_node(request_read_lock(request), result->node, NULL, NULL, NULL, -1);

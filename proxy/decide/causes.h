@@ -14,7 +14,9 @@ CAUSE(ADDRESS_DENIED, "address_denied", 403, "http_request_denied",
       "This proxy serves only the proxy in front of it.")
 CAUSE(UNTRUSTED_KEY, "untrusted_key", 403, "http_request_denied",
       "The key header is not accepted from this address.")
-CAUSE(UNKNOWN_HOST, "unknown_host", 404, "destination_not_found", "No service has this host name.")
+CAUSE(UNKNOWN_HOST, "unknown_host", 404, "destination_not_found",
+      "No service has this host name. A service is at SERVICE.DOMAIN, and a key at "
+      "KEY--SERVICE.DOMAIN.")
 CAUSE(UNKNOWN_KEY, "unknown_key", 404, "destination_not_found", "The service has no such key.")
 CAUSE(REQUEST_TIMEOUT, "request_timeout", 408, "http_request_error",
       "The request did not arrive in time.")

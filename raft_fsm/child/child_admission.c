@@ -18,7 +18,7 @@ bool check_supervisor_stays(const struct supervisor_record *supervisor, const ch
     return false;
 }
 
-bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, const char *field,
+bool check_coupled_children(const Brood__ApplicationSettings *spec, size_t count, const char *field,
                             struct fault *fault)
 {
     if (!supervisor_is_coupled(spec) || count <= LIMIT_COUPLED_CHILDREN) return true;
@@ -37,7 +37,7 @@ bool check_supervisor_capacity(const struct state *state, const struct capacity_
         return fault_set(fault, FAULT_NOT_FOUND, "/application", "application '%s' not found",
                          request->application);
     if (slot != NULL && !check_supervisor_stays(slot->record, "/application", fault)) return false;
-    const Brood__SupervisorSpec *spec = request->spec != NULL ? request->spec : slot->record->spec;
+    const Brood__ApplicationSettings *spec = request->spec != NULL ? request->spec : slot->record->spec;
     size_t count = supervisor_load(slot) + request->joining;
     count -= MIN(count, request->leaving);
     if (request->joining == 0) return true;

@@ -11,7 +11,7 @@ bool check_supervisor_stays(const struct supervisor_record *supervisor, const ch
                             struct fault *fault);
 struct capacity_request {
     const char *application;
-    const Brood__SupervisorSpec *spec; /* set by the same command; NULL: the stored one counts */
+    const Brood__ApplicationSettings *spec; /* set by the same command; NULL: the stored one counts */
     size_t joining, leaving;           /* children */
     const char *field;                 /* the field to report if there are too many children */
 };
@@ -19,7 +19,7 @@ struct capacity_request {
 bool check_supervisor_capacity(const struct state *state, const struct capacity_request *request,
                                struct fault *fault);
 /* Checks LIMIT_COUPLED_CHILDREN for a supervisor with this spec and `count` children. */
-bool check_coupled_children(const Brood__SupervisorSpec *spec, size_t count, const char *field,
+bool check_coupled_children(const Brood__ApplicationSettings *spec, size_t count, const char *field,
                             struct fault *fault);
 /* May a rollout or a service give this spec to that name now? max_children is not checked: surge
  * replicas and the children that are deleted last may exceed it for a while. */

@@ -82,7 +82,7 @@ enum restart_limit child_count_restarts(struct state *state, struct child_record
     if (!supervisor->spec->has_max_restarts || added == 0 || next->rare->surge)
         return RESTARTS_KEPT;
     /* Each worker has its own budget, so that one key cannot stop the others. */
-    bool all = supervisor->spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL &&
+    bool all = supervisor->spec->on_limit == BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_ALL &&
                !next->is_worker;
     struct supervisor_record *counting = all ? supervisor_copy(supervisor) : NULL;
     Brood__RestartWindow **window = all ? &counting->window : &next->rare->window;

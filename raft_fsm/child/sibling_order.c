@@ -63,19 +63,3 @@ void siblings_set_order(struct state *state, char *const *names)
     for (guint i = 0; i < changed->len; i++) /* last, because storing frees the old records */
         child_store(state, g_ptr_array_index(changed, i), NULL);
 }
-
-static int compare_siblings(const void *a, const void *b)
-{
-    return child_compare_order(*(struct child_record *const *)a, *(struct child_record *const *)b);
-}
-
-char **state_sibling_order(const struct state *state, const struct supervisor_record *supervisor)
-{
-    if (!supervisor_is_ordered(supervisor)) return NULL;
-    g_autoptr(GPtrArray) children = state_supervised(state, supervisor->name);
-    g_ptr_array_sort(children, compare_siblings);
-    char **names = g_new0(char *, children->len + 1);
-    for (guint i = 0; i < children->len; i++)
-        names[i] = g_strdup(((const struct child_record *)children->pdata[i])->name);
-    return names;
-}

@@ -16,8 +16,5 @@ bool siblings_are_in_order(GArray *siblings);
 /* Reorders the children in the NULL-terminated `names` to match that list. Ignores those that do
  * not exist or are not ordered. */
 void siblings_set_order(struct state *state, char *const *names);
-/* The names of a supervisor's children in the order in which it restarts them, for g_strfreev. NULL
- * if its strategy does not depend on an order. */
-char **state_sibling_order(const struct state *state, const struct supervisor_record *supervisor);
 
 #endif

@@ -37,7 +37,7 @@ void sibling_restart_begin(struct state *state, const struct child_record *cause
     g_assert(cause->ordered);
     const struct supervisor_record *supervisor = state_supervisor(state, cause->spec->application);
     if (supervisor->removing) return;
-    bool rest = supervisor->spec->strategy == BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
+    bool rest = supervisor->spec->strategy == BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE;
     g_autofree char *name = g_strdup(supervisor->name);
     g_autofree char *reason =
         g_strdup_printf("'%s' has terminated: %s", cause->name, cause->reason);

@@ -7,9 +7,9 @@
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads_internal.h"
 
-bool supervisor_has_spec(const struct supervisor_record *record, const Brood__SupervisorSpec *spec)
+bool supervisor_has_spec(const struct supervisor_record *record, const Brood__ApplicationSettings *spec)
 {
-    message_autofree Brood__SupervisorSpec *canonical = supervisor_canonical_copy(spec);
+    message_autofree Brood__ApplicationSettings *canonical = supervisor_canonical_copy(spec);
     return message_equal(&record->spec->base, &canonical->base);
 }
 
@@ -45,7 +45,7 @@ static void set_order(struct state *state, const char *application, bool ordered
     }
 }
 
-void supervisor_put(struct state *state, const Brood__SupervisorSpec *spec, bool by_manifest)
+void supervisor_put(struct state *state, const Brood__ApplicationSettings *spec, bool by_manifest)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, spec->name);
     struct supervisor_record *next =

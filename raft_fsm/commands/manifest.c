@@ -415,7 +415,7 @@ static const Brood__ApplyManifest__Part *part_naming(const Brood__ApplyManifest 
  * built in `plain`. Settings made by a PUT stay. */
 static Brood__PutSupervisor supervisor_to_put(const struct state *state,
                                               const Brood__ApplyManifest *command, const char *name,
-                                              Brood__SupervisorSpec *plain)
+                                              Brood__ApplicationSettings *plain)
 {
     const Brood__ApplyManifest__Part *part = part_naming(command, name);
     Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
@@ -424,7 +424,7 @@ static Brood__PutSupervisor supervisor_to_put(const struct state *state,
     if (put.spec != NULL || part == NULL) return put;
     const struct supervisor_record *there = state_supervisor(state, name);
     if (there != NULL && !there->by_manifest) return put;
-    brood__supervisor_spec__init(plain);
+    brood__application_settings__init(plain);
     plain->name = part->application;
     put.spec = plain;
     return put;
@@ -433,7 +433,7 @@ static Brood__PutSupervisor supervisor_to_put(const struct state *state,
 /* Checks against the settings that the supervisor will have once the release is applied. */
 static bool check_free_capacity(const struct checking *checking, const char *application)
 {
-    Brood__SupervisorSpec plain;
+    Brood__ApplicationSettings plain;
     struct capacity_request room = {
         .application = application,
         .spec = supervisor_to_put(checking->state, checking->command, application, &plain).spec,
@@ -451,7 +451,7 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
     for (size_t i = 0; i < command->n_parts; i++) {
         const char *name = command->parts[i]->application;
         if (part_naming(command, name) != command->parts[i]) continue;
-        Brood__SupervisorSpec plain;
+        Brood__ApplicationSettings plain;
         Brood__PutSupervisor put = supervisor_to_put(state, command, name, &plain);
         if (put.spec != NULL && g_strcmp0(put.spec->name, name) != 0)
             return fault_set(&result->fault, FAULT_INVALID, "/application",
@@ -464,7 +464,7 @@ static bool plan_supervisors(const struct state *state, const Brood__ApplyManife
             fits = fault_set(&inner.fault, FAULT_LIMIT, "",
                              "the cluster would exceed the limit of %d applications",
                              LIMIT_SUPERVISORS);
-        Brood__SupervisorStep *step = message_new(&brood__supervisor_step__descriptor);
+        Brood__ApplicationStep *step = message_new(&brood__application_step__descriptor);
         step->name = g_strdup(name);
         if (inner.created) step->action = g_strdup("create");
         else step->action = g_strdup(inner.changed ? "update" : "none");
@@ -561,10 +561,10 @@ static char **ordered_children(const struct state *state, const Brood__ApplyMani
 /* Whether the supervisor has an order once the manifest is applied. */
 static bool will_be_ordered(const struct checking *checking, const char *name)
 {
-    Brood__SupervisorSpec plain;
-    const Brood__SupervisorSpec *put =
+    Brood__ApplicationSettings plain;
+    const Brood__ApplicationSettings *put =
         supervisor_to_put(checking->state, checking->command, name, &plain).spec;
-    if (put != NULL) return put->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+    if (put != NULL) return put->strategy != BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ONE;
     const struct supervisor_record *supervisor = state_supervisor(checking->state, name);
     return supervisor != NULL && supervisor_is_ordered(supervisor);
 }
@@ -602,7 +602,7 @@ static void plan_order(const struct state *state, const Brood__ApplyManifest *co
     g_strfreev(ordered_children(state, command, all));
     result->changed = !siblings_are_in_order(all);
     for (guint i = 0; result->changed && i < result->supervisors->len; i++) {
-        Brood__SupervisorStep *step = result->supervisors->pdata[i];
+        Brood__ApplicationStep *step = result->supervisors->pdata[i];
         g_autoptr(GArray) own = g_array_new(FALSE, FALSE, sizeof(struct sibling));
         for (guint j = 0; j < all->len; j++)
             if (strcmp(g_array_index(all, struct sibling, j).application, step->name) == 0)
@@ -712,7 +712,7 @@ static bool check_plan(const struct state *state, const Brood__ApplyManifest *co
      * guesses. */
     secrets_describe(state, command->children, command->n_children, result);
     plan_repeated_jobs(state, command, result);
-    EACH_POINTER (const Brood__SupervisorStep, step, result->supervisors)
+    EACH_POINTER (const Brood__ApplicationStep, step, result->supervisors)
         result->changed |= strcmp(step->action, "none") != 0;
     EACH_POINTER (const Brood__PlanStep, step, result->plan)
         result->changed |= strcmp(step->action, "none") != 0;
@@ -814,9 +814,9 @@ bool check_apply_manifest(const struct state *state, const Brood__ApplyManifest 
 }
 
 static void put_supervisor(struct state *state, const Brood__ApplyManifest *command,
-                           const Brood__SupervisorStep *step)
+                           const Brood__ApplicationStep *step)
 {
-    Brood__SupervisorSpec plain;
+    Brood__ApplicationSettings plain;
     Brood__PutSupervisor put = supervisor_to_put(state, command, step->name, &plain);
     struct apply_result inner = {0};
     if (put.spec == NULL) return;

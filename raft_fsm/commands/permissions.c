@@ -490,7 +490,7 @@ static bool may_follow_plan(struct auth_context *auth, const Brood__Command *com
     state_try(auth->state, command, &plan);
     bool allowed = true;
     for (guint i = 0; allowed && plan.supervisors != NULL && i < plan.supervisors->len; i++) {
-        const Brood__SupervisorStep *step = plan.supervisors->pdata[i];
+        const Brood__ApplicationStep *step = plan.supervisors->pdata[i];
         allowed = strcmp(step->action, "none") == 0 || may_change_supervisor(auth, step->name);
     }
     bool prunes = plan.plan != NULL && plan.plan->len > command->apply_manifest->n_children;
@@ -585,7 +585,7 @@ static bool may_roll_back(struct auth_context *auth, const Brood__RolloutRequest
         if (!may_halt(auth, state_rollout(auth->state, *undone))) return false;
     }
     if (!may_carry_out(auth, plan.draft)) return false;
-    EACH_POINTER (const Brood__SupervisorSpec, spec, plan.settings)
+    EACH_POINTER (const Brood__ApplicationSettings, spec, plan.settings)
         if (!may_change_supervisor(auth, spec->name)) return false;
     return true;
 }

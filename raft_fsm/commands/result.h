@@ -40,7 +40,7 @@ struct apply_result {
     const Brood__Caller *caller; /* set by state_try for the check, in place of state->caller */
     uint64_t plan_id;            /* Apply manifest: changes whenever the plan does */
     uint64_t rollout;       /* the number of the one that was made, joined or requested; 0: none */
-    GPtrArray *supervisors; /* Apply manifest: Brood__SupervisorStep *; freed with the result */
+    GPtrArray *supervisors; /* Apply manifest: Brood__ApplicationStep *; freed with the result */
 };
 void apply_result_clear(struct apply_result *result);
 

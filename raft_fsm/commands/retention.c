@@ -46,7 +46,7 @@ static void remove_departed_nodes(struct state *state)
 /* Whether it exists only because a manifest has named it, so that no settings are lost with it. */
 static bool is_implicit(const struct supervisor_record *supervisor)
 {
-    Brood__SupervisorSpec plain = BROOD__SUPERVISOR_SPEC__INIT;
+    Brood__ApplicationSettings plain = BROOD__APPLICATION_SETTINGS__INIT;
     plain.name = supervisor->name;
     return supervisor->by_manifest && supervisor_has_spec(supervisor, &plain);
 }

@@ -6,6 +6,7 @@
 #include "raft_fsm/child/supervision.h"
 #include "raft_fsm/commands/handlers.h"
 #include "raft_fsm/rollout/workload_changes.h"
+#include "raft_fsm/store/applications.h"
 #include <string.h>
 
 bool check_put_supervisor(const struct state *state, const Brood__PutSupervisor *command,
@@ -78,8 +79,12 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
         return false;
     if (!application_is_named(command->name)) {
         return fault_set(&result->fault, FAULT_CONFLICT, "",
-                         "the supervisor 'default' cannot be removed");
+                         "the application 'default' cannot be removed");
     }
+    if (command->if_unused && !application_is_unused(state, command->name))
+        return fault_set(&result->fault, FAULT_CONFLICT, "",
+                         "the application '%s' has just been given workloads; try again",
+                         command->name);
     if (!command->force && has_deployed_workloads(state, command->name))
         return fault_set(&result->fault, FAULT_CONFLICT, "",
                          "the application '%s' has deployed workloads, and deleting it cannot be "

@@ -422,7 +422,7 @@ static struct rollout *draft_of(const struct state *state, const Brood__ApplyMan
     draft->head->message = g_strdup(release->message);
     draft->head->git_sha = g_strdup(release->git_sha);
     draft->head->by = g_strdup(release->by);
-    EACH_POINTER (const Brood__SupervisorStep, step, plan->supervisors)
+    EACH_POINTER (const Brood__ApplicationStep, step, plan->supervisors)
         if (strcmp(step->action, "update") == 0)
             g_ptr_array_add(draft->supervisors_before,
                             message_copy(&state_supervisor(state, step->name)->spec->base));

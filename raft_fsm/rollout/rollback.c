@@ -459,7 +459,7 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
         part.to = find_former(&part);
         if (!rollback_to_release(state, rollback, &part, fault)) return false;
     }
-    EACH_POINTER (Brood__SupervisorSpec, settings, undone->supervisors_before)
+    EACH_POINTER (Brood__ApplicationSettings, settings, undone->supervisors_before)
         if (state_supervisor(state, settings->name) != NULL)
             g_ptr_array_add(rollback->settings, message_copy(&settings->base));
     return true;
@@ -470,7 +470,7 @@ bool rollback_of_rollout(const struct state *state, struct rollback *rollback,
 uint64_t rollback_begin(struct state *state, struct rollback *rollback)
 {
     struct rollout *draft = g_steal_pointer(&rollback->draft);
-    EACH_POINTER (const Brood__SupervisorSpec, spec, rollback->settings) {
+    EACH_POINTER (const Brood__ApplicationSettings, spec, rollback->settings) {
         const struct supervisor_record *now = state_supervisor(state, spec->name);
         g_ptr_array_add(draft->supervisors_before, message_copy(&now->spec->base));
     }
@@ -484,7 +484,7 @@ uint64_t rollback_begin(struct state *state, struct rollback *rollback)
         rollout_withdraw_runs(state, undone);
     }
     uint64_t number = rollout_begin_instead(state, draft, rollback->undone, rollback->targets);
-    EACH_POINTER (Brood__SupervisorSpec, spec, rollback->settings) {
+    EACH_POINTER (Brood__ApplicationSettings, spec, rollback->settings) {
         const struct supervisor_record *now = state_supervisor(state, spec->name);
         if (now != NULL && !now->removing && !supervisor_has_spec(now, spec))
             supervisor_put(state, spec, true);

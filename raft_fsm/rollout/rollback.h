@@ -13,7 +13,7 @@ struct rollback {
      * been rolled back. */
     const struct rollout *existing;
     GPtrArray *targets;  /* Brood__RollbackTarget *, one for each application */
-    GPtrArray *settings; /* Brood__SupervisorSpec *: those that the draft restores */
+    GPtrArray *settings; /* Brood__ApplicationSettings *: those that the draft restores */
     GArray *undone;      /* uint64_t: the stored rollouts whose remaining work the draft cancels */
 };
 void rollback_init(struct rollback *rollback);

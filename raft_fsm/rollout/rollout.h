@@ -34,7 +34,7 @@ struct manifest_plan {
     bool has_changes;
     /* Only for rollout_of_manifest: its keys are the workloads that use a new value of a secret. */
     GTree *secret_users;
-    const GPtrArray *supervisors; /* Brood__SupervisorStep * */
+    const GPtrArray *supervisors; /* Brood__ApplicationStep * */
 };
 /* Called before any child is changed. Returns the number of the rollout that carries out the
  * plan. That is a new one, unless the same manifest is being deployed or has been. */

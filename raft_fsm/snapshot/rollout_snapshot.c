@@ -166,7 +166,7 @@ const char *rollout_restore(struct state *state, const Brood__SnapshotRollout *m
         return "two rollouts have the same id";
     if (state_rollout(state, number) != NULL) return "two rollouts have the same number";
     struct rollout *rollout = rollout_new(message_copy(&message->head->base));
-    EACH_REPEATED (const Brood__SupervisorSpec, spec, message, supervisors_before)
+    EACH_REPEATED (const Brood__ApplicationSettings, spec, message, supervisors_before)
         g_ptr_array_add(rollout->supervisors_before, message_copy(&spec->base));
     rollout->order = strings_copy(message->order, message->n_order);
     rollout->token = g_strdup(message->token);

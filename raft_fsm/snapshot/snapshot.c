@@ -462,10 +462,8 @@ const Brood__SnapshotDescription *snapshot_describe(struct snapshot *snapshot,
     description->cluster_id = g_strdup(snapshot->header->cluster_id);
     MESSAGE_SET(description, index, snapshot->header->index);
     MESSAGE_SET(description, children, name_set_count(snapshot->children));
-    description->has_supervisors = description->has_nodes = description->has_names = true;
-    description->has_blobs = true;
+    description->has_nodes = description->has_names = description->has_blobs = true;
     EACH_ELEMENT (const struct entry, entry, snapshot->entries) {
-        description->supervisors += entry->kind == KIND(SUPERVISOR);
         description->nodes += entry->kind == KIND(NODE);
         description->names += entry->kind == KIND(NAME);
         description->blobs += entry->kind == KIND(BLOB);

@@ -137,6 +137,14 @@ bool application_has_supervisor(const struct state *state, const char *name)
     return application_is_named(name) && state_supervisor(state, name) != NULL;
 }
 
+bool application_is_unused(const struct state *state, const char *name)
+{
+    const struct application *record = state_application(state, name);
+    struct record_walk workloads = walk_workloads_of(state, name, NULL);
+    return application_has_supervisor(state, name) && workloads.next(&workloads) == NULL &&
+           (record == NULL || record->n_entries == 0);
+}
+
 const struct workload *application_lone_workload(const struct state *state, const char *name)
 {
     const struct workload *workload = state_workload(state, name);

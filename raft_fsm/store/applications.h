@@ -26,7 +26,7 @@
 struct release {
     const char *application;
     const char *git_sha, *message, *by, *caller;
-    Brood__SupervisorSpec *supervisor;
+    Brood__ApplicationSettings *supervisor;
     uint64_t created_at, create_index, rollout;
     uint32_t number, rolled_back_by, returns_to, origin, size_bytes;
     uint8_t kind, status; /* RELEASE_KIND, RELEASE_STATUS */
@@ -68,6 +68,8 @@ const char *application_name(const char *workload, const struct spec *spec);
 /* The application of any child, including replicas and surge replicas. Borrowed. */
 const char *child_application(const struct child_record *child);
 bool application_has_supervisor(const struct state *state, const char *name);
+/* Whether it has a supervisor, but no workloads, and no release that lists any. */
+bool application_is_unused(const struct state *state, const char *name);
 /* The workload of this name if it is a lone one, or NULL. */
 const struct workload *application_lone_workload(const struct state *state, const char *name);
 /* The application that `name` means where only an application is expected: the one with this name,

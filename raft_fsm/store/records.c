@@ -486,7 +486,7 @@ uint64_t child_overlap_on(const struct child_record *child, const char *node)
 
 /* ------------------------------------------------------------ supervisors */
 
-struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec)
+struct supervisor_record *supervisor_record_new(const Brood__ApplicationSettings *spec)
 {
     struct supervisor_record *supervisor = g_new0(struct supervisor_record, 1);
     g_atomic_ref_count_init(&supervisor->references);
@@ -513,7 +513,7 @@ struct supervisor_record *supervisor_copy(const struct supervisor_record *superv
 
 bool supervisor_is_ordered(const struct supervisor_record *supervisor)
 {
-    return supervisor->spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE;
+    return supervisor->spec->strategy != BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ONE;
 }
 
 bool child_is_ordered_by(const struct child_record *child,

@@ -55,7 +55,7 @@ void node_set_server_label(struct node_record *node, bool is_server);
  * LABEL_SERVER is left out. */
 void node_set_labels(struct node_record *node, Brood__StringEntry *const *labels, size_t count);
 
-struct supervisor_record *supervisor_record_new(const Brood__SupervisorSpec *spec);
+struct supervisor_record *supervisor_record_new(const Brood__ApplicationSettings *spec);
 struct supervisor_record *supervisor_copy(const struct supervisor_record *supervisor);
 /* Whether it restarts siblings together: one_for_all or rest_for_one. */
 bool supervisor_is_ordered(const struct supervisor_record *supervisor);

@@ -121,7 +121,7 @@ static struct application *add_release(struct state *state, const struct part *p
         model.origin = release_origin(target);
     }
     /* If the command goes on to store other settings, releases_record_supervisor replaces these. */
-    Brood__SupervisorSpec plain = BROOD__SUPERVISOR_SPEC__INIT;
+    Brood__ApplicationSettings plain = BROOD__APPLICATION_SETTINGS__INIT;
     plain.name = (char *)model.application;
     const struct supervisor_record *supervisor = state_supervisor(state, part->application);
     if (part->is_supervisor) model.supervisor = supervisor != NULL ? supervisor->spec : &plain;
@@ -371,7 +371,7 @@ void releases_begin(struct state *state, const struct rollout *draft, const GPtr
         if (!rollout_is_rollback(draft) || !change_has_new_commit(state, change)) continue;
         part_named(parts, application_name(entry.name, change->to->spec), false)->is_release = true;
     }
-    EACH_POINTER (const Brood__SupervisorSpec, settings, draft->supervisors_before) {
+    EACH_POINTER (const Brood__ApplicationSettings, settings, draft->supervisors_before) {
         if (strcmp(settings->name, NO_APPLICATION) != 0)
             part_named(parts, settings->name, true)->changes_supervisor = true;
     }

@@ -124,7 +124,7 @@ struct state *state_new(void)
     state->strays = strays_new();
     state->machines = g_tree_new_full(compare_keys, NULL, NULL, message_free);
     state->former_servers = g_ptr_array_new_with_free_func(g_free);
-    Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
+    Brood__ApplicationSettings spec = BROOD__APPLICATION_SETTINGS__INIT;
     spec.name = (char *)NO_APPLICATION;
     struct supervisor_record *always = supervisor_record_new(&spec);
     always->create_index = always->modify_index = 1; /* in a condition, 0 means absent */

@@ -259,7 +259,7 @@ enum sibling_step {
 struct supervisor_record {
     gatomicrefcount references;
     char *name;
-    Brood__SupervisorSpec *spec; /* canonical */
+    Brood__ApplicationSettings *spec; /* canonical */
     bool by_manifest;            /* a manifest made its settings, so the next one can reset them */
     bool removing;
     uint64_t create_index, modify_index;

@@ -204,7 +204,7 @@ struct supervisor_slot *state_supervisor_slot(const struct state *state, const c
 /* How many children count for the supervisor's limits. Accepts NULL. */
 size_t supervisor_load(const struct supervisor_slot *slot);
 /* Whether one child's failure can stop all, so that LIMIT_COUPLED_CHILDREN applies. */
-bool supervisor_is_coupled(const Brood__SupervisorSpec *spec);
+bool supervisor_is_coupled(const Brood__ApplicationSettings *spec);
 /* Removes a supervisor that is being deleted, if it has neither children nor workloads. */
 void state_remove_supervisor_if_empty(struct state *state, const char *name);
 

@@ -87,10 +87,10 @@ size_t supervisor_load(const struct supervisor_slot *slot)
     return slot != NULL ? name_set_count(slot->children) - slot->dormant : 0;
 }
 
-bool supervisor_is_coupled(const Brood__SupervisorSpec *spec)
+bool supervisor_is_coupled(const Brood__ApplicationSettings *spec)
 {
-    return spec->strategy != BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ONE ||
-           spec->on_limit == BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
+    return spec->strategy != BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ONE ||
+           spec->on_limit == BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_ALL;
 }
 
 /* Updates the counters and the indexes of sidecars and waiting moves for one child, and

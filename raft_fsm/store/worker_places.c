@@ -177,7 +177,7 @@ static uint32_t supervisor_room(const struct state *state, const char *service)
     const struct supervisor_slot *slot =
         state_supervisor_slot(state, state_service(state, service)->wanted->spec->application);
     if (slot == NULL) return LIMIT_CHILDREN;
-    const Brood__SupervisorSpec *spec = slot->record->spec;
+    const Brood__ApplicationSettings *spec = slot->record->spec;
     uint32_t limit = supervisor_is_coupled(spec) ? LIMIT_COUPLED_CHILDREN : LIMIT_CHILDREN;
     if (spec->has_max_children) limit = MIN(limit, spec->max_children);
     return limit - (uint32_t)MIN(limit, supervisor_load(slot));

@@ -5,6 +5,7 @@
 #include "lib/model/spec/expose.h"
 #include "lib/model/spec/spec.h"
 #include "raft_fsm/store/access.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/inboxes.h"
 #include "raft_fsm/store/runs.h"
@@ -147,12 +148,15 @@ bool application_view_init(struct application_view *view, const struct state *st
                                       .name = name,
                                       .record = state_application(state, name),
                                       .is_supervisor = application_has_supervisor(state, name)};
-    return view->is_supervisor || view->record != NULL || has_workloads(view);
+    const struct supervisor_record *supervisor = state_supervisor(state, name);
+    if (supervisor != NULL && access_supervisor(token, READ, name, NULL))
+        view->settings = supervisor;
+    return supervisor != NULL || view->record != NULL || has_workloads(view);
 }
 
 static bool is_readable(const struct application_view *view)
 {
-    if (view->is_supervisor && access_supervisor(view->token, READ, view->name, NULL)) return true;
+    if (view->settings != NULL) return true;
     if (first_workload(view) != NULL) return true;
     return release_is_readable(view->record, application_newest(view->record), view->token);
 }
@@ -447,6 +451,84 @@ static void add_secrets(const struct application_view *view, Brood__Application 
     }
 }
 
+/* ------------------------------------------------------------------ settings and restarts */
+
+static Brood__CountEntry *count_entry_new(const char *key, size_t value)
+{
+    Brood__CountEntry *entry = message_new(&brood__count_entry__descriptor);
+    entry->key = g_strdup(key);
+    entry->value = (uint32_t)value;
+    return entry;
+}
+
+static Brood__Application__Counts *describe_counts(const struct supervisor_counts *counts)
+{
+    Brood__Application__Counts *shown = message_new(&brood__application__counts__descriptor);
+    MESSAGE_SET(shown, specs, counts->specs);
+    MESSAGE_SET(shown, active, counts->active);
+    MESSAGE_SET(shown, stopped, counts->stopped);
+    MESSAGE_SET(shown, failed, counts->failed);
+    for (int i = 0; i < CHILD_STATES; i++) {
+        const char *state = json_enum_name(&brood__child_state__descriptor, i);
+        if (counts->by_state[i] > 0)
+            MESSAGE_APPEND(shown, by_state, count_entry_new(state, counts->by_state[i]));
+    }
+    if (counts->by_node == NULL) return shown;
+    guint node_count;
+    g_autofree gpointer *nodes = g_hash_table_get_keys_as_array(counts->by_node, &node_count);
+    qsort(nodes, node_count, sizeof *nodes, compare_strings);
+    for (guint i = 0; i < node_count; i++) {
+        size_t count = GPOINTER_TO_SIZE(g_hash_table_lookup(counts->by_node, nodes[i]));
+        MESSAGE_APPEND(shown, by_node, count_entry_new(nodes[i], count));
+    }
+    return shown;
+}
+
+static Brood__Application__Plan *describe_plan(const struct supervisor_record *supervisor,
+                                               const struct supervisor_counts *counts)
+{
+    Brood__Application__Plan *plan = message_new(&brood__application__plan__descriptor);
+    plan->step = g_strdup(supervisor->step == SIBLINGS_STOPPING ? "stopping" : "starting");
+    plan->reason = g_strdup(supervisor->restart_reason);
+    MESSAGE_SET(plan, begun_at, supervisor->restart_begun_ms);
+    MESSAGE_SET(plan, waiting, counts->waiting);
+    return plan;
+}
+
+static int compare_siblings(const void *a, const void *b)
+{
+    return child_compare_order(*(struct child_record *const *)a, *(struct child_record *const *)b);
+}
+
+static void add_order(const struct application_view *view, Brood__Application *shown)
+{
+    g_autoptr(GPtrArray) children = state_supervised(view->state, view->name);
+    g_ptr_array_sort(children, compare_siblings);
+    EACH_POINTER (const struct child_record, child, children)
+        MESSAGE_APPEND(shown, order, g_strdup(child->name));
+}
+
+static void add_settings(const struct application_view *view, const struct application_query *query,
+                         Brood__Application *shown)
+{
+    const struct supervisor_record *supervisor = view->settings;
+    const Brood__ApplicationSettings *settings = supervisor->spec;
+    MESSAGE_SET(shown, strategy, settings->strategy);
+    MESSAGE_SET(shown, on_limit, settings->on_limit);
+    if (settings->has_max_children) MESSAGE_SET(shown, max_children, settings->max_children);
+    if (settings->has_max_restarts) MESSAGE_SET(shown, max_restarts, settings->max_restarts);
+    if (settings->has_max_seconds) MESSAGE_SET(shown, max_seconds, settings->max_seconds);
+    MESSAGE_SET(shown, create_index, supervisor->create_index);
+    MESSAGE_SET(shown, modify_index, supervisor->modify_index);
+    shown->reason = g_strdup(supervisor->reason);
+
+    struct supervisor_counts counts = state_supervisor_counts(view->state, view->name);
+    if (supervisor->step != SIBLINGS_IDLE) shown->plan = describe_plan(supervisor, &counts);
+    if (!query->with_details) return;
+    shown->counts = describe_counts(&counts);
+    if (supervisor_is_ordered(supervisor)) add_order(view, shown);
+}
+
 /* ------------------------------------------------------------------ the whole */
 
 Brood__Application *application_describe(const struct application_view *view,
@@ -458,9 +540,20 @@ Brood__Application *application_describe(const struct application_view *view,
     add_releases(view, shown);
     shown->removed =
         shown->n_workloads == 0 && shown->rollback_target != NULL && !has_workloads(view);
+    if (view->settings != NULL) add_settings(view, query, shown);
     if (query->with_details) {
         add_jobs(view, shown);
         add_secrets(view, shown);
     }
     return shown;
+}
+
+Brood__Application *application_describe_written(const struct state *state,
+                                                 const Brood__Token *token,
+                                                 const struct supervisor_record *settings)
+{
+    struct application_view view;
+    application_view_init(&view, state, token, settings->name);
+    view.settings = settings;
+    return application_describe(&view, &(struct application_query){.with_details = true});
 }

@@ -19,10 +19,14 @@ struct application_view {
     const Brood__Token *token; /* NULL: unrestricted */
     const char *name;
     const struct application *record; /* NULL: it consists of children that a PUT has created */
+    /* NULL if it is a lone workload, or the token may read only a part of it. */
+    const struct supervisor_record *settings;
     bool is_supervisor;
 };
 
-/* Finds the application with exactly this name. Returns false if there is none. */
+/* Finds the application with exactly this name. Returns false if there is none. The
+ * application `default` has only settings and counts, because each of its workloads is shown as an
+ * application of its own. */
 bool application_view_init(struct application_view *view, const struct state *state,
                            const Brood__Token *token, const char *name);
 /* The same, but `name` may also be a current or removed workload. Fails with `not_found`, or with
@@ -36,11 +40,16 @@ const char *application_candidate_after(const struct state *state, const char *a
 /* Selects what application_describe includes. */
 struct application_query {
     const char *workloads_after; /* NULL: from the first */
-    bool with_details;           /* jobs and secrets */
+    bool with_details;           /* jobs, secrets, counts and order */
 };
 /* Free the result with message_free. */
 Brood__Application *application_describe(const struct application_view *view,
                                          const struct application_query *query);
+/* The same in detail, but with the settings that a write has found or left, which others may have
+ * changed since. */
+Brood__Application *application_describe_written(const struct state *state,
+                                                 const Brood__Token *token,
+                                                 const struct supervisor_record *settings);
 /* The readable releases, newest first. The caller unrefs the array, which owns its
  * Brood__ApplicationRelease. With a `number` other than 0, it has at most that release, with all of
  * its changes. */

@@ -327,7 +327,7 @@ static void change_strategy(const char *name)
 {
     Brood__Command *command = put_supervisor(name, -1);
     MESSAGE_SET(command->put_supervisor->spec, strategy,
-                BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ALL);
+                BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ALL);
     offer(command);
 }
 

@@ -14,7 +14,7 @@
 /* Every message that a server or an agent reads from others. */
 static const ProtobufCMessageDescriptor *const types[] = {
     &brood__child_spec__descriptor,
-    &brood__supervisor_spec__descriptor,
+    &brood__application_settings__descriptor,
     &brood__node_patch__descriptor,
     &brood__move_request__descriptor,
     &brood__signal_request__descriptor,

@@ -278,9 +278,9 @@ Brood__Command *rig_child(const char *name, const char *json)
 void rig_supervisor(struct rig *rig, const char *json)
 {
     Brood__Command *command = put_supervisor("shop", -1);
-    brood__supervisor_spec__free_unpacked(command->put_supervisor->spec, NULL);
+    brood__application_settings__free_unpacked(command->put_supervisor->spec, NULL);
     command->put_supervisor->spec =
-        (Brood__SupervisorSpec *)decode(&brood__supervisor_spec__descriptor, json);
+        (Brood__ApplicationSettings *)decode(&brood__application_settings__descriptor, json);
     command->put_supervisor->spec->name = g_strdup("shop");
     ck_assert_int_eq(rig_do(rig, command), FAULT_NONE);
 }

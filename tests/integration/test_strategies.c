@@ -203,7 +203,7 @@ START_TEST(children_of_one_manifest_start_in_its_order)
     static const char *const names[] = {"zeta", "alpha", "mid"};
     Brood__Command *command = put_supervisor("shop", -1);
     command->put_supervisor->spec->has_strategy = true;
-    command->put_supervisor->spec->strategy = BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
+    command->put_supervisor->spec->strategy = BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE;
     ck_assert_int_eq(rig_do(rig, command), FAULT_NONE);
     command = g_new(Brood__Command, 1);
     brood__command__init(command);

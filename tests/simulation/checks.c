@@ -471,7 +471,7 @@ static bool starts_before_the_rest(const struct state *state, const struct child
 {
     struct place_in_order place = {child, child->rare->turn == TURN(STARTS)};
     if (state_supervisor(state, child->spec->application)->spec->strategy !=
-        BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE)
+        BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE)
         return false;
     EACH_CHILD (each, walk_supervised(state, child->spec->application))
         if (!check_earlier(each, &place)) break;

@@ -246,8 +246,8 @@ Brood__Command *workload_put(const char *name, const char *json, bool create_onl
 Brood__Command *workload_supervisor(const char *name, const char *json)
 {
     struct fault fault = {.code = FAULT_NONE};
-    Brood__SupervisorSpec *spec = (Brood__SupervisorSpec *)json_decode_text(
-        &brood__supervisor_spec__descriptor, json, strlen(json), &fault);
+    Brood__ApplicationSettings *spec = (Brood__ApplicationSettings *)json_decode_text(
+        &brood__application_settings__descriptor, json, strlen(json), &fault);
     if (spec != NULL && spec->name == NULL) spec->name = g_strdup(name);
     if (spec == NULL || !supervisor_check(spec, "", &fault))
         g_error("%s: %s %s", json, fault.field, fault.detail);

@@ -11,7 +11,7 @@
 const struct reader_shape reader_manifests = {{&brood__release__descriptor},
                                               {"manifests", "prune", "adopt"}};
 const struct reader_shape reader_manifest = {
-    {&brood__release__descriptor, &brood__supervisor_spec__descriptor},
+    {&brood__release__descriptor, &brood__application_settings__descriptor},
     {"application", "prune", "adopt", "children"}};
 const struct reader_shape reader_entry = {
     {&brood__child_spec__descriptor}, {"count", "keep_count", "after", "update", "initial_state"}};

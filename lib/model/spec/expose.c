@@ -44,12 +44,11 @@ bool expose_split_host(char *host, const char *domain, const char **workload, co
     char *end = host + size - domain_size - 1;
     if (*end != '.' || strcmp(end + 1, domain) != 0) return false;
     *end = '\0';
-    char *dot = strrchr(host, '.'), *label = dot != NULL ? dot + 1 : host;
-    char *dashes = g_strrstr(label, EXPOSE_KEY_SEPARATOR);
-    char *separator = dashes != NULL ? dashes : dot;
-    *workload = dashes != NULL ? dashes + strlen(EXPOSE_KEY_SEPARATOR) : label;
-    *key = separator != NULL ? host : NULL;
-    if (separator != NULL) *separator = '\0';
+    char *dashes = g_strrstr(host, EXPOSE_KEY_SEPARATOR);
+    if (strchr(host, '.') != NULL) dashes = NULL;
+    *workload = dashes != NULL ? dashes + strlen(EXPOSE_KEY_SEPARATOR) : host;
+    *key = dashes != NULL ? host : NULL;
+    if (dashes != NULL) *dashes = '\0';
     return true;
 }
 
@@ -106,7 +105,7 @@ static bool leads_to_key(const char *host, const char *key)
     return strcmp(key, EXPOSE_ANY_KEY) == 0 || is_host_name(host, strlen(host));
 }
 
-/* Prefers the names that a wildcard certificate covers. NULL: the key fits into no host name. */
+/* Prefers the workload's own wildcards. NULL: the key fits into no host name. */
 static char *key_host(const Brood__Expose *expose, const char *domain, const char *workload,
                       const char *key)
 {
@@ -115,12 +114,9 @@ static char *key_host(const Brood__Expose *expose, const char *domain, const cha
         g_autofree char *host = g_strconcat(key, ".", wildcard + strlen(EXPOSE_WILDCARD), NULL);
         if (leads_to_key(host, key) && !has_exact_host(expose, host)) return g_steal_pointer(&host);
     }
-    static const char *const separators[] = {EXPOSE_KEY_SEPARATOR, "."};
-    for (size_t i = 0; i < G_N_ELEMENTS(separators); i++) {
-        g_autofree char *host = g_strconcat(key, separators[i], workload, ".", domain, NULL);
-        if (leads_to_key(host, key)) return g_steal_pointer(&host);
-    }
-    return NULL;
+    if (strcmp(key, EXPOSE_ANY_KEY) != 0 && !expose_key_fits_label(workload, key)) return NULL;
+    g_autofree char *host = g_strconcat(key, EXPOSE_KEY_SEPARATOR, workload, ".", domain, NULL);
+    return leads_to_key(host, key) ? g_steal_pointer(&host) : NULL;
 }
 
 char *expose_workload_url(const Brood__Expose *expose, struct expose_proxy proxy,

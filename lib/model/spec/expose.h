@@ -35,8 +35,9 @@ bool expose_key_fits_label(const char *workload, const char *key);
 /* Returns the wildcard that covers `host`, for g_free; NULL if it has only one label. */
 char *expose_wildcard_of(const char *host);
 /* Splits `host`, which is in lower case and has no port, if it is below `domain`: overwrites its
- * separators, and sets `*key` to NULL if it has none. Otherwise returns false and changes nothing.
- */
+ * separators, and sets `*key` to NULL if it has none. Only one label can hold a key; with more,
+ * `*workload` has them all, and so is no exposed workload's name. Returns false, and changes
+ * nothing, if `host` is not below `domain`. */
 bool expose_split_host(char *host, const char *domain, const char **workload, const char **key);
 
 /* Whether `url` is SCHEME://DOMAIN[:PORT] in lower case, with the scheme http or https. */

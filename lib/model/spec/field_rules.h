@@ -35,7 +35,7 @@ struct field_rule {
 };
 
 /* Each table is parallel to the `fields` of its message's descriptor. */
-extern const struct field_rule child_spec_rules[], supervisor_spec_rules[], release_rules[],
+extern const struct field_rule child_spec_rules[], application_settings_rules[], release_rules[],
     name_spec_rules[];
 
 /* Checks the bounds of all fields of `message`, recursively. `rules` is the table of its type, and

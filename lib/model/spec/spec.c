@@ -753,7 +753,7 @@ unsigned spec_level(const Brood__ChildSpec *spec)
 
 /* ---------------------------------------- supervisors and registered names */
 
-bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault)
+bool supervisor_check(const Brood__ApplicationSettings *spec, const char *at, struct fault *fault)
 {
     struct json_path path = json_path_start(at);
     struct json_path name = json_path_key(&path, "name");
@@ -762,7 +762,7 @@ bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct 
         return json_path_refuse_key(&path, "max_seconds", fault,
                                     "'max_seconds' requires 'max_restarts'");
     }
-    return field_rules_check(supervisor_spec_rules, &spec->base, &path, fault);
+    return field_rules_check(application_settings_rules, &spec->base, &path, fault);
 }
 
 static bool check_address(const char *address, struct fault *fault)

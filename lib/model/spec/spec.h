@@ -116,10 +116,10 @@ bool spec_can_reload(const Brood__ChildSpec *spec);
 /* Whether two specs of one workload ask for the same user. */
 bool spec_same_user(const Brood__ChildSpec *one, const Brood__ChildSpec *other);
 
-bool supervisor_check(const Brood__SupervisorSpec *spec, const char *at, struct fault *fault);
+bool supervisor_check(const Brood__ApplicationSettings *spec, const char *at, struct fault *fault);
 
 /* A copy in canonical form, in which equal specs have equal bytes. For message_free. */
-Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec);
+Brood__ApplicationSettings *supervisor_canonical_copy(const Brood__ApplicationSettings *spec);
 
 /* Validates an external name: it needs an address, nonzero ports, meta as for a child, and ttl_ms
  * within its limits. */

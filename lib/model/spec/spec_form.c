@@ -168,13 +168,13 @@ void spec_canonicalise(Brood__ChildSpec *spec)
     write_exposed_check(spec);
 }
 
-Brood__SupervisorSpec *supervisor_canonical_copy(const Brood__SupervisorSpec *spec)
+Brood__ApplicationSettings *supervisor_canonical_copy(const Brood__ApplicationSettings *spec)
 {
-    Brood__SupervisorSpec known = *spec;
+    Brood__ApplicationSettings known = *spec;
     known.base.n_unknown_fields = 0;
     if (!spec->has_max_seconds) known.max_seconds = MAX_SECONDS_DEFAULT;
     known.has_max_seconds = spec->has_max_restarts;
-    Brood__SupervisorSpec *copy = message_copy(&known.base);
+    Brood__ApplicationSettings *copy = message_copy(&known.base);
     canonicalise(&copy->base);
     copy->has_strategy = copy->has_on_limit = true; /* responses always show these */
     return copy;

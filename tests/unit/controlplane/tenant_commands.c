@@ -216,7 +216,7 @@ static Brood__Command *random_put_supervisor(const struct draw *draw)
 {
     Brood__Command *command = put_supervisor(PICK(draw, supervisors), -1);
     MESSAGE_SET(command->put_supervisor->spec, strategy,
-                BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ALL);
+                BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ALL);
     return command;
 }
 

@@ -179,7 +179,7 @@ static Brood__Command *stop_all(void)
 {
     Brood__Command *command = put_supervisor("big", -1);
     MESSAGE_SET(command->put_supervisor->spec, on_limit,
-                BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL);
+                BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_ALL);
     return command;
 }
 

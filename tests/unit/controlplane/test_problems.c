@@ -629,7 +629,7 @@ START_TEST(only_the_sibling_that_others_wait_for_is_a_problem)
 {
     Brood__Command *ordered = put_supervisor("default", -1);
     MESSAGE_SET(ordered->put_supervisor->spec, strategy,
-                BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE);
+                BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE);
     submit(ordered);
     place("a", "");
     put("b", "");

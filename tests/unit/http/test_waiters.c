@@ -175,20 +175,18 @@ START_TEST(an_assignment_wakes_only_the_waiter_for_its_node)
 }
 END_TEST
 
-START_TEST(a_state_change_wakes_supervisor_and_node_waiters)
+START_TEST(a_state_change_wakes_node_waiters)
 {
-    struct waiter *supervisor = waits(WAITER_SUPERVISOR, "shop", 0),
-                  *node = waits(WAITER_NODE, "n1", 0);
+    struct waiter *node = waits(WAITER_NODE, "n1", 0);
     struct event event =
         child_event(4, "web", BROOD__CHILD_STATE__RUNNING, BROOD__CHILD_STATE__RUNNING);
-    waiters_add(waiters, supervisor);
     waiters_add(waiters, node);
     notify(&event);
     ck_assert_uint_eq(woken->len, 0);
     event.state = BROOD__CHILD_STATE__STOPPED;
     event.node = NULL;
     notify(&event);
-    ck_assert_uint_eq(woken->len, 2);
+    ck_assert_uint_eq(woken->len, 1);
 }
 END_TEST
 
@@ -261,7 +259,7 @@ TCase *waiters_tests(void)
     tcase_add_loop_test(tests, a_replica_event_wakes_the_waiters_for_its_service, 0, 3);
     tcase_add_test(tests, a_surge_replica_event_wakes_the_waiters_for_its_name);
     tcase_add_test(tests, an_assignment_wakes_only_the_waiter_for_its_node);
-    tcase_add_test(tests, a_state_change_wakes_supervisor_and_node_waiters);
+    tcase_add_test(tests, a_state_change_wakes_node_waiters);
     tcase_add_test(tests, an_index_waiter_wakes_when_the_index_is_reached);
     tcase_add_test(tests, waiters_time_out_in_deadline_order);
     tcase_add_loop_test(tests, removing_a_waiter_keeps_the_others, 0, 5);

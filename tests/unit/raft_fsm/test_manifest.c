@@ -51,8 +51,8 @@ END_TEST
 static Brood__Command *manifest_with_limit(const char *application, uint32_t max_restarts)
 {
     Brood__Command *command = manifest(application, "web");
-    Brood__SupervisorSpec *spec = g_new(Brood__SupervisorSpec, 1);
-    brood__supervisor_spec__init(spec);
+    Brood__ApplicationSettings *spec = g_new(Brood__ApplicationSettings, 1);
+    brood__application_settings__init(spec);
     spec->name = g_strdup(application);
     spec->has_max_restarts = true;
     spec->max_restarts = max_restarts;

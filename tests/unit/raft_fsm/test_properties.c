@@ -306,10 +306,10 @@ static Brood__Command *random_files_command(GRand *random, const struct state *s
 static Brood__Command *random_supervisor(GRand *random)
 {
     Brood__Command *command = put_supervisor("shop", g_rand_int_range(random, -1, 8));
-    Brood__SupervisorSpec *spec = command->put_supervisor->spec;
+    Brood__ApplicationSettings *spec = command->put_supervisor->spec;
     spec->has_strategy = spec->has_on_limit = true;
-    spec->strategy = (Brood__SupervisorSpec__Strategy)g_rand_int_range(random, 0, 3);
-    spec->on_limit = (Brood__SupervisorSpec__OnLimit)g_rand_int_range(random, 0, 2);
+    spec->strategy = (Brood__ApplicationSettings__Strategy)g_rand_int_range(random, 0, 3);
+    spec->on_limit = (Brood__ApplicationSettings__OnLimit)g_rand_int_range(random, 0, 2);
     spec->has_max_restarts = spec->has_max_seconds = g_rand_int_range(random, 0, 3) > 0;
     if (spec->has_max_restarts) {
         spec->max_restarts = (uint32_t)g_rand_int_range(random, 0, 5);

@@ -37,7 +37,7 @@ static void put_all(void)
 {
     Brood__Command *command = put_supervisor("all", -1);
     command->put_supervisor->spec->has_strategy = true;
-    command->put_supervisor->spec->strategy = BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ALL;
+    command->put_supervisor->spec->strategy = BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ALL;
     done(command);
 }
 
@@ -93,11 +93,11 @@ START_TEST(a_retryable_failure_during_a_sibling_restart_awaits_its_turn)
 {
     done(register_node("n1", "id-1", "boot-1"));
     Brood__Command *command = put_supervisor("all", -1);
-    Brood__SupervisorSpec *spec = command->put_supervisor->spec;
+    Brood__ApplicationSettings *spec = command->put_supervisor->spec;
     spec->has_strategy = spec->has_max_restarts = spec->has_on_limit = true;
-    spec->strategy = BROOD__SUPERVISOR_SPEC__STRATEGY__ONE_FOR_ALL;
+    spec->strategy = BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ALL;
     spec->max_restarts = 1;
-    spec->on_limit = BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL;
+    spec->on_limit = BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_ALL;
     done(command);
     run_ordered("a", "n1"), run_ordered("b", "n1"), run_ordered("c", "n1");
     command = report(state, "a", BROOD__CHILD_STATE__BACKOFF, true);

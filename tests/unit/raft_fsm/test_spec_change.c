@@ -276,7 +276,7 @@ START_TEST(sibling_order_follows_the_manifest_and_not_creation_time)
     static const char *const orders[][3] = {{"a", "b", NULL}, {"b", "c", "a"}};
     Brood__Command *command = put_supervisor("default", -1);
     command->put_supervisor->spec->has_strategy = true;
-    command->put_supervisor->spec->strategy = BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE;
+    command->put_supervisor->spec->strategy = BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE;
     apply_code(state, command);
     for (size_t i = 0; i < G_N_ELEMENTS(orders); i++) {
         Brood__Command *puts[3];

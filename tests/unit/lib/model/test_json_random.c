@@ -4,7 +4,7 @@
 
 static const ProtobufCMessageDescriptor *const types[] = {
     &brood__child_spec__descriptor,
-    &brood__supervisor_spec__descriptor,
+    &brood__application_settings__descriptor,
     &brood__child_status__descriptor,
     &brood__child__descriptor,
     &brood__name__descriptor,

@@ -42,9 +42,9 @@ START_TEST(an_entry_with_a_count_is_the_template_of_a_service)
     ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_restarts, 3);
     ck_assert_uint_eq(manifest.parts[0]->supervisor_spec->max_seconds, 10);
     ck_assert_int_eq(manifest.parts[0]->supervisor_spec->strategy,
-                     BROOD__SUPERVISOR_SPEC__STRATEGY__REST_FOR_ONE);
+                     BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE);
     ck_assert_int_eq(manifest.parts[0]->supervisor_spec->on_limit,
-                     BROOD__SUPERVISOR_SPEC__ON_LIMIT__STOP_ALL);
+                     BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_ALL);
     ck_assert(manifest.parts[0]->prune);
     ck_assert_uint_eq(manifest.count, G_N_ELEMENTS(names));
     for (size_t i = 0; i < manifest.count; i++) {

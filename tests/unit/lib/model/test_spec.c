@@ -376,7 +376,7 @@ END_TEST
 START_TEST(supervisors_are_checked)
 {
     struct fault fault = {.code = FAULT_NONE};
-    Brood__SupervisorSpec spec = BROOD__SUPERVISOR_SPEC__INIT;
+    Brood__ApplicationSettings spec = BROOD__APPLICATION_SETTINGS__INIT;
     ck_assert(!supervisor_check(&spec, "", &fault));
     ck_assert_str_eq(fault.field, "/name");
     spec.name = "shop";
