@@ -37,8 +37,6 @@ tags:
     description: "Look up a name"
   - name: groups
     description: "Named sets of children, which join through their specs or at run time"
-  - name: supervisors
-    description: "Named sets of children"
   - name: apply
     description: "Manifests"
   - name: blobs
@@ -489,160 +487,6 @@ paths:
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "413": {"$ref": "#/components/responses/TooLarge"}
         default: {"$ref": "#/components/responses/Other"}
-  /v1/supervisors/{name}:
-    put:
-      operationId: putSupervisor
-      tags: ["supervisors"]
-      summary: "Create or change a supervisor"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/If-None-Match"}
-      requestBody:
-        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
-        required: true
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/ApplicationSettings"}
-            example: {"strategy": "one_for_one", "max_children": 10, "max_restarts": 5, "max_seconds": 60, "on_limit": "stop_child"}
-      responses:
-        "200":
-          description: "Updated or unchanged. With `dry_run`: a Step"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
-        "201":
-          description: "Created"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "409":
-          description: "The supervisor is being removed"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-    get:
-      operationId: getSupervisor
-      tags: ["supervisors"]
-      summary: "Get a supervisor and its counts"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/min_index"}
-        - {"$ref": "#/components/parameters/index"}
-        - {"$ref": "#/components/parameters/wait_ms"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/If-None-Match-on-read"}
-      responses:
-        "200":
-          description: "The supervisor"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Supervisor"}}}
-        "304": {"$ref": "#/components/responses/NotModified"}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409": {"$ref": "#/components/responses/Conflict"}
-        default: {"$ref": "#/components/responses/Other"}
-    delete:
-      operationId: deleteSupervisor
-      tags: ["supervisors"]
-      summary: "Remove a supervisor’s children, then the supervisor"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
-        - {"name": "force", "in": "query", "description": "Delete it even if it has deployed workloads. This cannot be undone", "schema": {"type": "boolean"}}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/If-Match"}
-        - {"$ref": "#/components/parameters/wait"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-      responses:
-        "200":
-          description: "With `wait`: it has been removed. With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "202":
-          description: "The supervisor will be removed once its children are gone"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Step"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404": {"$ref": "#/components/responses/NotFound"}
-        "409":
-          description: "`default` cannot be removed"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "412": {"$ref": "#/components/responses/Precondition"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/supervisors:
-    get:
-      operationId: listSupervisors
-      tags: ["supervisors"]
-      summary: "List supervisors"
-      parameters:
-        - {"$ref": "#/components/parameters/stale"}
-        - {"$ref": "#/components/parameters/min_index"}
-        - {"$ref": "#/components/parameters/index"}
-        - {"$ref": "#/components/parameters/wait_ms"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/limit"}
-        - {"$ref": "#/components/parameters/cursor"}
-      responses:
-        "200":
-          description: "Sorted by name"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/SupervisorList"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "409": {"$ref": "#/components/responses/Conflict"}
-        default: {"$ref": "#/components/responses/Other"}
-  /v1/supervisors/{name}/children:
-    post:
-      operationId: createChild
-      tags: ["supervisors"]
-      summary: "Start a child (start_child)"
-      parameters:
-        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
-        - {"$ref": "#/components/parameters/dry_run"}
-        - {"$ref": "#/components/parameters/redirect"}
-        - {"$ref": "#/components/parameters/pretty"}
-        - {"$ref": "#/components/parameters/Idempotency-Key"}
-        - {"$ref": "#/components/parameters/wait_for_process"}
-        - {"$ref": "#/components/parameters/timeout_ms"}
-        - {"$ref": "#/components/parameters/stable_ms"}
-      requestBody:
-        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
-        required: true
-        content:
-          application/json:
-            schema: {"$ref": "#/components/schemas/ChildSpec"}
-            example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "shop-web"}
-      responses:
-        "200":
-          description: "With `dry_run`: the plan"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/PlanStep"}}}
-        "201":
-          description: "Created"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
-        "307": {"$ref": "#/components/responses/Redirect"}
-        "400": {"$ref": "#/components/responses/BadRequest"}
-        "401": {"$ref": "#/components/responses/Unauthorized"}
-        "403": {"$ref": "#/components/responses/Forbidden"}
-        "404":
-          description: "The application does not exist"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "409":
-          description: "`exists`: the name is taken (see `child`); `limit`: the application has reached max_children; `conflict`: the child cannot start (see the reason)"
-          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
-        "504": {"$ref": "#/components/responses/Timeout"}
-        default: {"$ref": "#/components/responses/Other"}
   /v1/children/{name}:
     put:
       operationId: putChild
@@ -772,7 +616,7 @@ paths:
           schema: {"type": "boolean"}
         - name: application
           in: query
-          description: "Only children of this application; 404 if there is no such supervisor"
+          description: "Only children of this application; 404 if there is no such application"
           schema: {"type": "string", "example": "shop"}
         - name: service
           in: query
@@ -832,7 +676,7 @@ paths:
           schema: {"type": "string"}
         - name: application
           in: query
-          description: "Only children of this supervisor"
+          description: "Only children of this application"
           schema: {"type": "string"}
         - name: workload
           in: query
@@ -1657,9 +1501,10 @@ paths:
       summary: "List applications"
       description: "An application consists of the workloads that name it, or of one that names none."
       parameters:
-        - {"name": "application", "in": "query", "description": "Only workloads of this application; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only workloads of this application; 404 if there is no such application", "schema": {"type": "string", "example": "shop"}}
         - {"name": "jobs", "in": "query", "description": "Include the jobs that have neither an application nor a schedule", "schema": {"type": "boolean", "default": true}}
         - {"name": "removed", "in": "query", "description": "Include removed applications that a rollback can restore", "schema": {"type": "boolean"}}
+        - {"name": "settings", "in": "query", "description": "List every application that has settings of its own, even if it is empty, but without workloads and releases. This is fast in a large cluster", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - {"$ref": "#/components/parameters/stale"}
@@ -1684,7 +1529,7 @@ paths:
       operationId: getApplication
       tags: ["applications"]
       summary: "Read an application"
-      description: "Reports which release and commit each workload runs, and which jobs have run."
+      description: "Reports which release and commit each workload runs, which jobs have run, and the settings and counts of the application. The ETag covers only the settings."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "The application, or one of its workloads", "schema": {"type": "string"}, "example": "api"}
         - {"name": "workloads_after", "in": "query", "description": "Only workloads whose names follow this one", "schema": {"type": "string"}}
@@ -1705,13 +1550,49 @@ paths:
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
         default: {"$ref": "#/components/responses/Other"}
+    put:
+      operationId: putApplication
+      tags: ["applications"]
+      summary: "Create an application, or replace its settings"
+      description: "The settings are its restart strategy and limits. `default` has those of the workloads that name no application."
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/If-Match"}
+        - {"$ref": "#/components/parameters/If-None-Match"}
+      requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ApplicationSettings"}
+            example: {"strategy": "one_for_one", "max_children": 10, "max_restarts": 5, "max_seconds": 60, "on_limit": "stop_child"}
+      responses:
+        "200":
+          description: "Updated or unchanged. With `dry_run`: a Step"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Application"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}}}
+        "201":
+          description: "Created"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Application"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "409":
+          description: "The application is being deleted, or a workload has its name"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "412": {"$ref": "#/components/responses/Precondition"}
+        default: {"$ref": "#/components/responses/Other"}
     delete:
       operationId: deleteApplication
       tags: ["apply"]
-      summary: "Remove all workloads of an application"
-      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads. Their data is kept until it is purged. Its restart strategy is kept."
+      summary: "Remove an application"
+      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads. Their data is kept until it is purged. Its settings and secrets are kept. The application itself is deleted if it has never had a release with workloads and has none now, or with `forget`; the response then lists no workloads."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
+        - {"name": "forget", "in": "query", "description": "Also delete its settings, secrets and releases. This cannot be undone, and needs `force` if it has deployed workloads. It works for any number of workloads", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/abort_release"}
         - {"$ref": "#/components/parameters/force"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1732,6 +1613,46 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409": {"$ref": "#/components/responses/Conflict"}
+        default: {"$ref": "#/components/responses/Other"}
+  /v1/applications/{name}/children:
+    post:
+      operationId: createChild
+      tags: ["applications"]
+      summary: "Start a child (start_child)"
+      parameters:
+        - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "shop"}
+        - {"$ref": "#/components/parameters/dry_run"}
+        - {"$ref": "#/components/parameters/redirect"}
+        - {"$ref": "#/components/parameters/pretty"}
+        - {"$ref": "#/components/parameters/Idempotency-Key"}
+        - {"$ref": "#/components/parameters/wait_for_process"}
+        - {"$ref": "#/components/parameters/timeout_ms"}
+        - {"$ref": "#/components/parameters/stable_ms"}
+      requestBody:
+        description: "The readable form of manifest files is accepted too, also as `application/yaml`."
+        required: true
+        content:
+          application/json:
+            schema: {"$ref": "#/components/schemas/ChildSpec"}
+            example: {"command": ["/usr/bin/python3", "-m", "http.server", "${BROOD_PORT_HTTP}"], "ports": {"http": 0}, "env": {"MODE": "prod"}, "groups": ["web"], "restart": "permanent", "name": "shop-web"}
+      responses:
+        "200":
+          description: "With `dry_run`: the plan"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/PlanStep"}}}
+        "201":
+          description: "Created"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
+        "307": {"$ref": "#/components/responses/Redirect"}
+        "400": {"$ref": "#/components/responses/BadRequest"}
+        "401": {"$ref": "#/components/responses/Unauthorized"}
+        "403": {"$ref": "#/components/responses/Forbidden"}
+        "404":
+          description: "The application does not exist"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "409":
+          description: "`exists`: the name is taken (see `child`); `limit`: the application has reached max_children; `conflict`: the child cannot start (see the reason)"
+          content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
+        "504": {"$ref": "#/components/responses/Timeout"}
         default: {"$ref": "#/components/responses/Other"}
   /v1/applications/{name}/start:
     post:
@@ -1886,7 +1807,7 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "application", "in": "query", "description": "Only services of this application; 404 if there is no such supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only services of this application; 404 if there is no such application", "schema": {"type": "string", "example": "shop"}}
         - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
@@ -2733,8 +2654,8 @@ paths:
       summary: "Export workloads as manifests"
       description: "Returns a body for `POST /v1/apply`, with all applications and workloads that the caller may read. Fields with default values are omitted, and secrets appear as placeholders. A workload that is stopped, paused or finished has an `initial_state`; a failed job counts as stopped."
       parameters:
-        - {"name": "application", "in": "query", "description": "Only this supervisor", "schema": {"type": "string"}}
-        - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its supervisor", "schema": {"type": "string"}}
+        - {"name": "application", "in": "query", "description": "Only this application", "schema": {"type": "string"}}
+        - {"name": "name", "in": "query", "description": "Only this workload, without the settings of its application", "schema": {"type": "string"}}
         - {"name": "release", "in": "query", "description": "With `name`, which may then be an application: its content in this release", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
         - {"name": "format", "in": "query", "description": "With `yaml`, the response is a file as `brood export` writes it, with units and one document for each manifest", "schema": {"type": "string", "enum": ["json", "yaml"]}}
         - {"$ref": "#/components/parameters/stale"}
@@ -2769,7 +2690,7 @@ paths:
         - {"$ref": "#/components/parameters/about"}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
-        - {"name": "application", "in": "query", "description": "Only rollouts of this supervisor", "schema": {"type": "string"}}
+        - {"name": "application", "in": "query", "description": "Only rollouts of this application", "schema": {"type": "string"}}
         - {"name": "state", "in": "query", "description": "Only rollouts in this state", "schema": {"type": "string", "enum": ["running", "paused", "succeeded", "failed", "rolled_back", "aborted"]}}
       responses:
         "200":
@@ -4313,7 +4234,7 @@ paths:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
-        - {"name": "application", "in": "query", "description": "Only children of this supervisor", "schema": {"type": "string", "example": "shop"}}
+        - {"name": "application", "in": "query", "description": "Only children of this application", "schema": {"type": "string", "example": "shop"}}
         - {"name": "service", "in": "query", "description": "Only replicas of this service", "schema": {"type": "string", "example": "api"}}
         - {"name": "group", "in": "query", "description": "Only members of this group", "schema": {"type": "string", "example": "web"}}
         - {"name": "port", "in": "query", "description": "Only the port with this label", "schema": {"type": "string", "example": "metrics"}}
@@ -4366,7 +4287,7 @@ paths:
           schema: {"type": "string", "example": "child,rollout"}
         - name: name
           in: query
-          description: "Only events of this child, service, node or supervisor"
+          description: "Only events of this child, service, node or application"
           schema: {"type": "string"}
         - name: follow
           in: query
@@ -6684,7 +6605,7 @@ components:
               line: {"type": "integer", "format": "int64"}
           description: "Present if a manifest or spec is invalid: its errors, at most 50, in the order of their lines. `line` counts from 1, and is 0 if the error has no place in the body."
         child: {"$ref": "#/components/schemas/Child"}
-        supervisor: {"$ref": "#/components/schemas/Supervisor"}
+        supervisor: {"$ref": "#/components/schemas/Application"}
         node: {"$ref": "#/components/schemas/Node"}
         name: {"$ref": "#/components/schemas/Name"}
         result: {"$ref": "#/components/schemas/Rollout"}
@@ -7862,46 +7783,6 @@ components:
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "description": "What follows when a child fails. A first release defaults to `continue`."}
         start_first: {"type": "boolean", "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
         canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "Pauses for promotion after this many replicas of each service. Excludes `on_failure: continue`."}
-    Supervisor:
-      type: "object"
-      required: ["name", "strategy", "max_children", "counts", "create_index", "modify_index", "max_restarts", "max_seconds", "on_limit", "plan", "reason", "order"]
-      properties:
-        name: {"type": "string"}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"]}
-        max_children: {"type": "integer", "format": "int64", "nullable": true}
-        counts:
-          type: "object"
-          required: ["specs", "active", "stopped", "failed", "by_state", "by_node"]
-          properties:
-            specs: {"type": "integer", "format": "int64"}
-            active: {"type": "integer", "format": "int64"}
-            stopped: {"type": "integer", "format": "int64"}
-            failed: {"type": "integer", "format": "int64"}
-            by_state: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Number of children per state, omitting zeros."}
-            by_node: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Number of children per node."}
-        create_index: {"type": "integer", "format": "int64"}
-        modify_index: {"type": "integer", "format": "int64"}
-        max_restarts: {"type": "integer", "format": "int64", "nullable": true}
-        max_seconds: {"type": "integer", "format": "int64", "nullable": true}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"]}
-        plan:
-          type: "object"
-          description: "The sibling restart in progress."
-          required: ["step", "reason", "begun_at", "waiting"]
-          properties:
-            step: {"type": "string", "enum": ["stopping", "starting"]}
-            reason: {"type": "string", "description": "Which child exited, and how."}
-            begun_at: {"type": "string", "format": "date-time"}
-            waiting: {"type": "integer", "format": "int64", "description": "Children that are being handled now or are waiting for their turn."}
-          nullable: true
-        reason: {"type": "string", "description": "Why the supervisor stopped all its children; cleared when one is started manually."}
-        order: {"type": "array", "items": {"type": "string"}, "description": "With `one_for_all` and `rest_for_one`: its children in the order in which they are restarted. Empty except in the response to a GET of this one supervisor."}
-    SupervisorList:
-      type: "object"
-      required: ["items", "next_cursor"]
-      properties:
-        items: {"type": "array", "items": {"$ref": "#/components/schemas/Supervisor"}}
-        next_cursor: {"type": "string", "nullable": true}
     ApplicationSettings:
       type: "object"
       additionalProperties: false

@@ -132,8 +132,7 @@ export class ChildrenTable {
     this.#fillSelect('filter-node', 'node', 'All nodes',
         new Set(
             [...this.#store.nodes.map((node) => node.name), this.filters.node].filter(Boolean)));
-    // The supervisor 'default' belongs to no application.
-    const named = this.#store.supervisors.map(({name}) => name).filter((name) => name !== 'default');
+    const named = this.#store.applications.map(({name}) => name);
     this.#fillSelect('filter-application', 'application', 'All applications',
         new Set([...named, this.filters.application].filter(
             Boolean)));

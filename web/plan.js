@@ -69,9 +69,9 @@ function stepItem(step) {
 }
 
 // The argument is the response to a dry run.
-export function planList({plan, supervisors = []}) {
+export function planList({plan, applications = []}) {
   const items = [
-    ...supervisors.filter(({action}) => action !== 'none').map(({action,
+    ...applications.filter(({action}) => action !== 'none').map(({action,
       name}) => element('li', {}, `${verbs[action]} the application ${name}`)),
     ...plan.filter((step) => step.action !== 'none' || step.warnings.length > 0).map(stepItem)
   ];

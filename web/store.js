@@ -44,7 +44,7 @@ export class Store extends EventTarget {
   missingService = ''; // the selected workload, if the server does not have it
   nodes = [];
   cluster = null;
-  supervisors = [];
+  applications = [];
   problems = {items: [], omitted: 0}; // as GET /v1/problems has them, or with an `error`
   events = []; // newest first
   stateChanges = new Map(); // for each child, the newest event that changed its state
@@ -63,7 +63,7 @@ export class Store extends EventTarget {
   #changes = new Set();
   #polledIndex = 0;
   #pollDue = 0;
-  #listsDue = 0; // before this, a poll leaves out the nodes and supervisors
+  #listsDue = 0; // before this, a poll leaves out the nodes and applications
   #problemsDue = 0; // likewise for the problems
   #selectedService = '';
   #servicesStale = true; // the next poll reads them
@@ -228,9 +228,9 @@ export class Store extends EventTarget {
       const nodes = [];
       await readPages('v1/nodes', (items) => nodes.push(...items));
       this.nodes = nodes;
-      const supervisors = [];
-      await readPages('v1/supervisors', (items) => supervisors.push(...items));
-      this.supervisors = supervisors;
+      const applications = [];
+      await readPages('v1/applications?settings=true', (items) => applications.push(...items));
+      this.applications = applications;
     } catch (error) {
       this.#listsDue = 0;
       throw error;

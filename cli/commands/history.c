@@ -308,8 +308,7 @@ static void add_values(struct api *api, const struct manifest_set *set,
     if (!manifest_from_json(body, &manifest, &(struct fault){0})) return;
     for (size_t i = 0; i < manifest.part_count; i++) {
         const Brood__ApplicationSettings *spec = manifest.parts[i]->supervisor_spec;
-        if (spec == NULL || json_member(differences->settings_diffs, spec->name) != NULL)
-            continue;
+        if (spec == NULL || json_member(differences->settings_diffs, spec->name) != NULL) continue;
         cJSON *diff = diff_of_settings(api, spec);
         if (diff == NULL) continue;
         json_put(differences->settings_diffs, spec->name, cJSON_Duplicate(diff, true));

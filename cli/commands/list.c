@@ -475,8 +475,8 @@ static int show_node(const struct invocation *call, const char *name)
 static int show_whole_application(const struct invocation *call, const char *name)
 {
     g_auto(api_response) response = {0};
-    message_autofree Brood__Application *application =
-        api_fetch(call->api, "/v1/applications/{}", name, &brood__application__descriptor, &response);
+    message_autofree Brood__Application *application = api_fetch(
+        call->api, "/v1/applications/{}", name, &brood__application__descriptor, &response);
     if (application == NULL) return api_fail(&response);
     if (!output_is_for_people()) return show_outcome(name, response.body, "");
     show_application(application);
@@ -537,8 +537,7 @@ static int run_show(const struct invocation *call)
     int exit_code = resource_identify(call->api, call->arguments[0], false, &meaning);
     if (exit_code != EXIT_DONE) return exit_code;
     if (meaning->kind == BROOD__SELECTION__KIND__ROLLOUT) return rollouts_command.run(call);
-    if (meaning->kind == BROOD__SELECTION__KIND__NODE)
-        return show_node(call, meaning->name);
+    if (meaning->kind == BROOD__SELECTION__KIND__NODE) return show_node(call, meaning->name);
     if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION)
         return show_whole_application(call, meaning->name);
     resource_autoclear struct resource resource = {.name = meaning->name, .is_exact = true};

@@ -222,7 +222,7 @@ char *plan_steps_text(Brood__PlanStep *const *steps, size_t count)
 }
 
 static void add_applications(GString *text, enum plan_style style,
-                            const Brood__ApplyResponse *report, const cJSON *diffs)
+                             const Brood__ApplyResponse *report, const cJSON *diffs)
 {
     EACH_REPEATED (const Brood__ApplicationStep, application, report, applications) {
         const char *action = application->action;

@@ -1,4 +1,5 @@
 #include "cli/output/release_text.h"
+#include "cli/output/field_text.h"
 #include "cli/output/show.h"
 #include <inttypes.h>
 #include <string.h>
@@ -145,6 +146,22 @@ static void show_jobs(const Brood__Application *application)
     }
 }
 
+/* Prints the settings that differ from the defaults, and what they are causing. */
+static void show_restarts(const Brood__Application *application)
+{
+    if (application->strategy != BROOD__APPLICATION_SETTINGS__STRATEGY__ONE_FOR_ONE)
+        show_field("strategy", "%s", ENUM_TEXT(application, strategy));
+    if (application->has_max_children)
+        show_field("children", "at most %u", application->max_children);
+    if (application->has_max_restarts)
+        show_field("restarts", "at most %u in %u s, then %s", application->max_restarts,
+                   application->max_seconds, ENUM_TEXT(application, on_limit));
+    show_field("failed", "%s", application->reason);
+    const Brood__Application__Plan *plan = application->plan;
+    if (plan != NULL)
+        show_field("restarting", "%s %u: %s", plan->step, plan->waiting, plan->reason);
+}
+
 void show_application(const Brood__Application *application)
 {
     show_field("application", "%s%s", application->name, application->removed ? " (removed)" : "");
@@ -154,6 +171,7 @@ void show_application(const Brood__Application *application)
     if (application->more_workloads_after != NULL)
         show_field("runs", "further workloads; see 'brood ls'");
     show_jobs(application);
+    show_restarts(application);
     show_field("rollout", "%s", text_or(application->rollout, ""));
     g_autofree char *target = release_text(application->rollback_target);
     if (*target != '\0') show_field("previous", "release %s", target);

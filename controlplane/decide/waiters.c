@@ -254,9 +254,8 @@ static void in_order(GPtrArray *woken, guint from)
 void waiters_wake_event(struct waiters *waiters, const struct event *event,
                         const struct waiter_groups *groups, GPtrArray *woken)
 {
-    static const enum waiter_kind lists[] = {WAITER_CHILDREN, WAITER_GROUP,       WAITER_SERVICES,
-                                             WAITER_NODES,    WAITER_CLUSTER,
-                                             WAITER_EVENTS};
+    static const enum waiter_kind lists[] = {WAITER_CHILDREN, WAITER_GROUP,   WAITER_SERVICES,
+                                             WAITER_NODES,    WAITER_CLUSTER, WAITER_EVENTS};
     guint from = woken->len;
 
     if (waiters->count == 0) return;

@@ -31,7 +31,7 @@ bool applications_interest(struct request *request, struct waiter_interest *inte
 
 struct filter {
     const char *application; /* or NULL */
-    bool with_jobs, with_removed;
+    bool with_jobs, with_removed, only_settings;
 };
 
 /* Returns false after responding with a problem. */
@@ -40,17 +40,15 @@ static bool read_filter(struct request *request, struct filter *filter)
     *filter = (struct filter){.application = request_parameter(request, "application"),
                               .with_jobs = true};
     if (!request_flag(request, "removed", &filter->with_removed)) return false;
+    if (!request_flag(request, "settings", &filter->only_settings)) return false;
     if (request_parameter(request, "jobs") == NULL) return true;
     return request_flag(request, "jobs", &filter->with_jobs);
 }
 
-/* One that a manifest has named is kept for a while after its last workload, for rollbacks. */
-static bool lists_empty(const struct application_view *view, const Brood__Application *shown,
-                        const struct filter *filter)
+/* One that a manifest has named lingers after its last workload, and would only be in the way. */
+static bool is_put_explicitly(const struct application_view *view)
 {
-    if (shown->removed) return filter->with_removed;
-    if (view->settings == NULL || !view->is_supervisor) return false;
-    return filter->with_removed || !view->settings->by_manifest;
+    return view->is_supervisor && view->settings != NULL && !view->settings->by_manifest;
 }
 
 /* Returns NULL if the application is not listed. */
@@ -58,10 +56,13 @@ static Brood__Application *describe_listed(const struct application_view *view,
                                            const struct filter *filter)
 {
     if (filter->application != NULL && strcmp(filter->application, view->name) != 0) return NULL;
+    if (filter->only_settings)
+        return view->is_supervisor && view->settings != NULL ? application_describe_settings(view)
+                                                             : NULL;
     message_autofree Brood__Application *shown =
         application_describe(view, &(struct application_query){0});
-    if (shown->n_workloads == 0)
-        return lists_empty(view, shown, filter) ? g_steal_pointer(&shown) : NULL;
+    if (shown->removed) return filter->with_removed ? g_steal_pointer(&shown) : NULL;
+    if (shown->n_workloads == 0) return is_put_explicitly(view) ? g_steal_pointer(&shown) : NULL;
     bool is_job = !view->is_supervisor && strcmp(shown->workloads[0]->kind, "job") == 0;
     return is_job && !filter->with_jobs ? NULL : g_steal_pointer(&shown);
 }
@@ -75,7 +76,8 @@ static bool list_next(struct request *request)
     struct application_view view;
     message_autofree Brood__Application *shown = NULL;
     const struct state *state = request_read_lock_again(request);
-    g_autofree char *name = g_strdup(application_candidate_after(state, list->after));
+    g_autofree char *name =
+        g_strdup(application_candidate_after(state, list->after, filter.only_settings));
     if (name != NULL && application_view_init(&view, state, request->caller.rules, name))
         shown = describe_listed(&view, &filter);
     request_read_unlock(request);
@@ -158,7 +160,8 @@ void applications_put(struct request *request)
     struct settings_reading reading = {request->arguments[0], &put.spec};
 
     if (!request_condition(request, &put.condition)) return;
-    if (request_read_spec(request, &brood__application_settings__descriptor, read_settings, &reading))
+    if (request_read_spec(request, &brood__application_settings__descriptor, read_settings,
+                          &reading))
         request_write(request, COMMAND(PUT_SUPERVISOR, .put_supervisor = &put), put_done);
     message_free(put.spec);
 }

@@ -61,7 +61,8 @@ route_handler groups_message;
 /* manifests.c */
 route_handler manifests_apply;
 /* applications.c */
-route_handler applications_list, applications_get, applications_put, applications_delete, releases_list, releases_get;
+route_handler applications_list, applications_get, applications_put, applications_delete,
+    releases_list, releases_get;
 bool applications_interest(struct request *request, struct waiter_interest *interest);
 /* rollouts.c */
 route_handler rollouts_list, rollouts_get, rollouts_act;

@@ -37,7 +37,8 @@ bool check_supervisor_capacity(const struct state *state, const struct capacity_
         return fault_set(fault, FAULT_NOT_FOUND, "/application", "application '%s' not found",
                          request->application);
     if (slot != NULL && !check_supervisor_stays(slot->record, "/application", fault)) return false;
-    const Brood__ApplicationSettings *spec = request->spec != NULL ? request->spec : slot->record->spec;
+    const Brood__ApplicationSettings *spec =
+        request->spec != NULL ? request->spec : slot->record->spec;
     size_t count = supervisor_load(slot) + request->joining;
     count -= MIN(count, request->leaving);
     if (request->joining == 0) return true;

@@ -11,9 +11,10 @@ bool check_supervisor_stays(const struct supervisor_record *supervisor, const ch
                             struct fault *fault);
 struct capacity_request {
     const char *application;
-    const Brood__ApplicationSettings *spec; /* set by the same command; NULL: the stored one counts */
-    size_t joining, leaving;           /* children */
-    const char *field;                 /* the field to report if there are too many children */
+    const Brood__ApplicationSettings
+        *spec;               /* set by the same command; NULL: the stored one counts */
+    size_t joining, leaving; /* children */
+    const char *field;       /* the field to report if there are too many children */
 };
 /* The supervisor exists, is not being removed, and stays within its max_children. */
 bool check_supervisor_capacity(const struct state *state, const struct capacity_request *request,

@@ -7,7 +7,8 @@
 #include "raft_fsm/store/state_internal.h"
 #include "raft_fsm/store/workloads_internal.h"
 
-bool supervisor_has_spec(const struct supervisor_record *record, const Brood__ApplicationSettings *spec)
+bool supervisor_has_spec(const struct supervisor_record *record,
+                         const Brood__ApplicationSettings *spec)
 {
     message_autofree Brood__ApplicationSettings *canonical = supervisor_canonical_copy(spec);
     return message_equal(&record->spec->base, &canonical->base);

@@ -6,7 +6,8 @@
 #include "raft_fsm/store/state.h"
 
 /* Whether the supervisor already has these settings, which need not be in canonical form. */
-bool supervisor_has_spec(const struct supervisor_record *record, const Brood__ApplicationSettings *spec);
+bool supervisor_has_spec(const struct supervisor_record *record,
+                         const Brood__ApplicationSettings *spec);
 /* Creates or updates the supervisor with a copy of `spec`. For `by_manifest`, see
  * supervisor_record. */
 void supervisor_put(struct state *state, const Brood__ApplicationSettings *spec, bool by_manifest);

@@ -106,7 +106,7 @@ struct rollout {
     size_t touched_first, touched_end;  /* no step outside of these positions is touched */
     struct step_index *index;           /* see step_index.h; NULL unless it is active */
     GPtrArray *policies;                /* Brood__UpdatePolicy *, shared by its changes */
-    GPtrArray *supervisors_before;      /* Brood__ApplicationSettings *: of those that it has changed */
+    GPtrArray *supervisors_before; /* Brood__ApplicationSettings *: of those that it has changed */
     char **order;    /* the manifest's children, if their order matters to a supervisor; or NULL */
     uint64_t digest; /* of its manifest */
     char *token;     /* the id of the token that began or last resumed it; or NULL */

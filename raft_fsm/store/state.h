@@ -260,7 +260,7 @@ struct supervisor_record {
     gatomicrefcount references;
     char *name;
     Brood__ApplicationSettings *spec; /* canonical */
-    bool by_manifest;            /* a manifest made its settings, so the next one can reset them */
+    bool by_manifest; /* a manifest made its settings, so the next one can reset them */
     bool removing;
     uint64_t create_index, modify_index;
 

@@ -98,7 +98,7 @@ class Rig:
         with contextlib.closing(connect(self.proxy)) as connection:
 
             def write():
-                headers = {"Host": f"{key}.{service}.localhost"}
+                headers = {"Host": f"{key}--{service}.localhost"}
                 response = send_request(connection, "POST", "/", None, headers)
                 assert response.status == 204, response
 

@@ -70,7 +70,9 @@ class Dashboard:
             await self.client.request(self.server, "GET", "/v1/cluster")
             if polls % 30 == 0:
                 await self.client.request(self.server, "GET", "/v1/nodes?limit=1000")
-                await self.client.request(self.server, "GET", "/v1/supervisors?limit=1000")
+                await self.client.request(
+                    self.server, "GET", "/v1/applications?settings&limit=1000"
+                )
             await self.fleet.loop.sleep(2)
 
     async def fetch_children(self):

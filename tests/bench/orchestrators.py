@@ -91,7 +91,7 @@ class Orchestrator(Cluster):
 class BroodCluster(Orchestrator):
     """brood with its defaults."""
 
-    DELETE_PATH = "supervisors/{}?force"
+    DELETE_PATH = "applications/{}?forget&force"
     SETTLE_S = 3
 
     def submit(self, name, count=1, tag=None, require=None, prefer=None, rolling=False):

@@ -89,7 +89,7 @@ def measure_throughput(bench, cluster, port):
 
 def measure_first_request(cluster, port, command):
     by_hand, woken = [], []
-    get(port, "a.files").close()
+    get(port, "a--files").close()
     for _ in range(WAKES):
         wait_until("it sleeps", lambda: cluster.api("GET", "/v1/services/files")["sleeping"] == 1)
         own_port, began = free_port(), time.monotonic()
@@ -97,7 +97,7 @@ def measure_first_request(cluster, port, command):
             wait_until("it serves", lambda: get(own_port, "files"), every=0.001).close()
             by_hand.append(time.monotonic() - began)
         began = time.monotonic()
-        get(port, "a.files").close()
+        get(port, "a--files").close()
         woken.append(time.monotonic() - began)
     report("first_request_by_hand", 1000 * median(by_hand), "ms")
     report("first_request_overhead", 1000 * (median(woken) - median(by_hand)), "ms")
@@ -116,7 +116,7 @@ def measure_crowd(port):
     """Each start needs a second of CPU time."""
 
     def serve(key):
-        get(port, f"{key}.slow").close()
+        get(port, f"{key}--slow").close()
         return time.monotonic() - began
 
     began = time.monotonic()

@@ -69,7 +69,7 @@ def burst(cluster):
     # The metrics have six lines for each job, so they would cost more than in `start_all`.
     wait_until(
         "all run",
-        lambda: cluster.api("GET", "/v1/supervisors/default", server=leader)["counts"]["by_state"]
+        lambda: cluster.api("GET", "/v1/applications/default", server=leader)["counts"]["by_state"]
         == {"running": COUNT},
         60,
         0.025,

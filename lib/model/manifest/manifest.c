@@ -89,8 +89,8 @@ static bool read_supervisor(const cJSON *object, Brood__ApplyManifest__Part *par
     }
     g_autoptr(cJSON) spec = members_of(&brood__application_settings__descriptor, object);
     if (spec->child == NULL) return true;
-    part->supervisor_spec =
-        (Brood__ApplicationSettings *)json_decode(&brood__application_settings__descriptor, spec, "", fault);
+    part->supervisor_spec = (Brood__ApplicationSettings *)json_decode(
+        &brood__application_settings__descriptor, spec, "", fault);
     if (part->supervisor_spec == NULL) return false;
     if (name == NULL) {
         return fault_set(
@@ -401,7 +401,8 @@ static bool share_settings(const struct reading *reading)
     Brood__ApplyManifest__Part *part = reading->part;
     for (size_t i = 0; i + 1 < reading->manifest->part_count; i++) {
         Brood__ApplyManifest__Part *other = reading->manifest->parts[i];
-        const Brood__ApplicationSettings *own = part->supervisor_spec, *its = other->supervisor_spec;
+        const Brood__ApplicationSettings *own = part->supervisor_spec,
+                                         *its = other->supervisor_spec;
         if (g_strcmp0(other->application, part->application) != 0 || (own == NULL && its == NULL))
             continue;
         if (own == NULL) part->supervisor_spec = message_copy(&its->base);

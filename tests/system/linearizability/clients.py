@@ -286,7 +286,7 @@ class Client(threading.Thread):
         for _ in range(TRIES):
             invoked = self.history.now()
             answer = self.exchange(
-                server, "POST", "/v1/supervisors/default/children", body, headers
+                server, "POST", "/v1/applications/default/children", body, headers
             )
             returned = self.history.now()
             if answer.status in (0, None):

@@ -198,7 +198,6 @@ for file in examples/hello*.json.in; do
     sed 's|@[a-z]*@|/usr/local/bin|' $file | brood apply -f -
 done
 for name in c python sh node; do brood child send hello-$name '{"type": "status"}'; done
-brood rm stubborn || [ $? = 11 ]
 for file in examples/{web,stubborn,rest-for-one,exiting-worker}.json examples/notify-*.yaml; do
     WEBHOOK_URL=http://127.0.0.1:1/ brood apply -f $file
 done

@@ -69,7 +69,6 @@ def populate(cluster, replicas):
         "keys": "lobby",
         "applications": "shop",
         "releases": "1",
-        "supervisors": "shop",
         "groups": "front",
         "nodes": "f1",
         "machines": "f1",

@@ -189,7 +189,7 @@ class Client:
 
 
 def host_header(target):
-    return {"Host": f"{target.key}.{target.service}.test".removeprefix(f"{NO_KEY}.")}
+    return {"Host": f"{target.key}--{target.service}.test".removeprefix(f"{NO_KEY}--")}
 
 
 def notes_in(text):

@@ -170,7 +170,10 @@ class Writer:
         self.open[name] = name
         answer, unknown = yield from self.insist(
             self.request(
-                "POST", "/v1/supervisors/default/children", body, f"Idempotency-Key: key-{name}\r\n"
+                "POST",
+                "/v1/applications/default/children",
+                body,
+                f"Idempotency-Key: key-{name}\r\n",
             ),
             ABANDONED,
         )

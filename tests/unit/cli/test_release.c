@@ -95,7 +95,7 @@ START_TEST(replicas_are_shown_together_and_no_value_leaves_its_line)
     message_autofree Brood__ApplyResponse *report =
         decode_response(&brood__apply_response__descriptor,
                         "{'changed':true,'plan_id':'p','index':1,"
-                        "'supervisors':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
+                        "'applications':[],'plan':[{'name':'a'," UPDATE "},{'name':'b'," UPDATE "},"
                         "{'name':'c','action':'none'},{'name':'d','action':'delete'}]}");
     g_autofree char *text = plan_text(report, NULL, PLAN_MARKDOWN);
     ck_assert_str_eq(

@@ -65,7 +65,7 @@ START_TEST(invalid_request_bodies_are_rejected)
     expect_problem("invalid", "/name", "PUT", "/v1/children/web",
                    "{\"command\":[\"x\"],\"name\":\"db\"}");
     expect_problem("invalid", NULL, "PUT", "/v1/children/Web", SPEC);
-    expect_problem("invalid", "/name", "POST", "/v1/supervisors/default/children", SPEC);
+    expect_problem("invalid", "/name", "POST", "/v1/applications/default/children", SPEC);
     expect_problem("invalid", "/fence", "POST", "/v1/names/web/check", "{\"fence\":\"x\"}");
     expect_problem("invalid", "/signal", "POST", "/v1/children/web/signal", "{\"signal\":\"HI\"}");
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL); /* nothing has changed */

@@ -70,8 +70,8 @@ START_TEST(a_dry_run_changes_nothing)
     expect(200, "PUT", "/v1/children/web?dry_run", SPEC);
     expect_problem("invalid", NULL, "PUT", "/v1/children/web?dry_run", "{}");
     expect_problem("not_found", NULL, "GET", "/v1/children/web", NULL);
-    expect(200, "PUT", "/v1/supervisors/shop?dry_run", "{}");
-    expect_problem("not_found", NULL, "GET", "/v1/supervisors/shop", NULL);
+    expect(200, "PUT", "/v1/applications/shop?dry_run", "{}");
+    expect_problem("not_found", NULL, "GET", "/v1/applications/shop", NULL);
     expect(201, "PUT", "/v1/children/web", SPEC);
     expect(200, "DELETE", "/v1/children/web?dry_run", NULL);
     expect(200, "GET", "/v1/children/web", NULL);
@@ -80,59 +80,60 @@ END_TEST
 
 START_TEST(a_supervisor_starts_children_within_its_limit)
 {
-    struct response *response = expect(201, "PUT", "/v1/supervisors/shop", "{\"max_children\":1}");
+    struct response *response = expect(201, "PUT", "/v1/applications/shop", "{\"max_children\":1}");
     ck_assert_double_eq(number_of(response->json, "max_children"), 1);
-    expect(201, "POST", "/v1/supervisors/shop/children",
+    expect(201, "POST", "/v1/applications/shop/children",
            "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
-    response = expect_problem("exists", NULL, "POST", "/v1/supervisors/shop/children",
+    response = expect_problem("exists", NULL, "POST", "/v1/applications/shop/children",
                               "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
     ck_assert_str_eq(text_of(response->json, "child/spec/application"), "shop");
-    expect_problem("limit", NULL, "POST", "/v1/supervisors/shop/children",
+    expect_problem("limit", NULL, "POST", "/v1/applications/shop/children",
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
-    expect_problem("invalid", "/application", "POST", "/v1/supervisors/shop/children",
+    expect_problem("invalid", "/application", "POST", "/v1/applications/shop/children",
                    "{\"name\":\"b\",\"application\":\"other\",\"command\":[\"/bin/true\"]}");
-    expect_problem("invalid", "/application", "POST", "/v1/supervisors/shop/children",
+    expect_problem("invalid", "/application", "POST", "/v1/applications/shop/children",
                    "{\"name\":\"b\",\"application\":\"default\",\"command\":[\"/bin/true\"]}");
-    expect_problem("not_found", NULL, "POST", "/v1/supervisors/none/children",
+    expect_problem("not_found", NULL, "POST", "/v1/applications/none/children",
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
-    response = expect(200, "GET", "/v1/supervisors/shop", NULL);
+    response = expect(200, "GET", "/v1/applications/shop", NULL);
     ck_assert_double_eq(number_of(response->json, "counts/specs"), 1);
-    response = expect(200, "GET", "/v1/supervisors", NULL);
-    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 2);
-    expect(202, "DELETE", "/v1/supervisors/shop", NULL);
+    response = expect(200, "GET", "/v1/applications?settings", NULL);
+    ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
+    expect(202, "DELETE", "/v1/applications/shop?forget", NULL);
     expect_problem("not_found", NULL, "GET", "/v1/children/a", NULL);
-    expect_problem("conflict", NULL, "DELETE", "/v1/supervisors/default", NULL);
+    expect_problem("conflict", NULL, "DELETE", "/v1/applications/default?forget", NULL);
 }
 END_TEST
 
 START_TEST(a_supervisor_shows_its_limits_its_plan_and_its_counts)
 {
     struct response *response =
-        expect(201, "PUT", "/v1/supervisors/shop",
+        expect(201, "PUT", "/v1/applications/shop",
                "{\"strategy\":\"rest_for_one\",\"max_restarts\":3,\"on_limit\":\"stop_all\"}");
     ck_assert_str_eq(text_of(response->json, "strategy"), "rest_for_one");
     ck_assert_str_eq(text_of(response->json, "on_limit"), "stop_all");
     ck_assert_double_eq(number_of(response->json, "max_restarts"), 3);
     ck_assert_double_eq(number_of(response->json, "max_seconds"), 5);
-    expect(200, "PUT", "/v1/supervisors/shop",
+    expect(200, "PUT", "/v1/applications/shop",
            "{\"strategy\":\"rest_for_one\",\"max_restarts\":3,\"max_seconds\":5,"
            "\"on_limit\":\"stop_all\"}");
-    expect_problem("invalid", "/max_seconds", "PUT", "/v1/supervisors/shop", "{\"max_seconds\":5}");
-    expect_problem("invalid", "", "PUT", "/v1/supervisors/shop", NULL);
-    expect_problem("invalid", "", "PUT", "/v1/supervisors/shop", " ");
-    response = expect(200, "GET", "/v1/supervisors/shop", NULL); /* its limits are still there */
+    expect_problem("invalid", "/max_seconds", "PUT", "/v1/applications/shop",
+                   "{\"max_seconds\":5}");
+    expect_problem("invalid", "", "PUT", "/v1/applications/shop", NULL);
+    expect_problem("invalid", "", "PUT", "/v1/applications/shop", " ");
+    response = expect(200, "GET", "/v1/applications/shop", NULL); /* its limits are still there */
     ck_assert_double_eq(number_of(response->json, "max_restarts"), 3);
-    expect(201, "POST", "/v1/supervisors/shop/children",
+    expect(201, "POST", "/v1/applications/shop/children",
            "{\"name\":\"a\",\"command\":[\"/bin/true\"]}");
-    expect(201, "POST", "/v1/supervisors/shop/children",
+    expect(201, "POST", "/v1/applications/shop/children",
            "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
-    response = expect(200, "GET", "/v1/supervisors/shop", NULL);
+    response = expect(200, "GET", "/v1/applications/shop", NULL);
     ck_assert_double_eq(number_of(response->json, "counts/by_state/pending"), 2);
     ck_assert_str_eq(text_of(response->json, "plan/step"), "starting");
     ck_assert_double_eq(number_of(response->json, "plan/waiting"), 2);
     response = expect(200, "GET", "/v1/children/b", NULL); /* there is no node for the first */
     ck_assert_ptr_nonnull(strstr(text_of(response->json, "reason"), "waiting for its turn"));
-    response = expect(200, "GET", "/v1/supervisors/default", NULL);
+    response = expect(200, "GET", "/v1/applications/default", NULL);
     ck_assert(cJSON_IsNull(cJSON_GetObjectItem(response->json, "plan")));
     ck_assert(cJSON_IsNull(cJSON_GetObjectItem(response->json, "max_restarts")));
 }
@@ -227,7 +228,7 @@ END_TEST
 
 START_TEST(an_idempotency_key_makes_a_post_happen_once)
 {
-    const char *key = "Idempotency-Key: k-1\r\n", *path = "/v1/supervisors/default/children";
+    const char *key = "Idempotency-Key: k-1\r\n", *path = "/v1/applications/default/children";
     const char *body = "{\"name\":\"a\",\"command\":[\"/bin/true\"]}";
     ck_assert_uint_eq(send_request("POST", path, key, body)->status, 201);
     ck_assert_uint_eq(send_request("POST", path, key, body)->status, 201);
@@ -281,14 +282,14 @@ START_TEST(a_manifest_is_applied_whole_or_not_at_all)
     struct response *response = expect(200, "POST", "/v1/apply?dry_run", good);
 
     ck_assert_str_eq(text_of(response->json, "plan/0/action"), "create");
-    ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "create");
+    ck_assert_str_eq(text_of(response->json, "applications/0/action"), "create");
     expect_problem("not_found", NULL, "GET", "/v1/children/w-0", NULL);
     expect(200, "POST", "/v1/apply", good);
     response = expect(200, "POST", "/v1/apply", good);
-    ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "none");
+    ck_assert_str_eq(text_of(response->json, "applications/0/action"), "none");
     response = expect(200, "POST", "/v1/apply?dry_run",
                       "{\"application\":\"m\",\"strategy\":\"one_for_all\",\"children\":[]}");
-    ck_assert_str_eq(text_of(response->json, "supervisors/0/action"), "update");
+    ck_assert_str_eq(text_of(response->json, "applications/0/action"), "update");
     expect(200, "GET", "/v1/children/w-1", NULL);
     response = expect(200, "POST", "/v1/apply", less);
     ck_assert_str_eq(text_of(response->json, "plan/0/action"), "update");

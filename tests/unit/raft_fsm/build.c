@@ -176,7 +176,8 @@ Brood__Command *put_supervisor(const char *name, int max_children)
     Brood__Command *command = command_new(BROOD__COMMAND__KIND_PUT_SUPERVISOR);
     command->put_supervisor = g_new(Brood__PutSupervisor, 1);
     brood__put_supervisor__init(command->put_supervisor);
-    Brood__ApplicationSettings *spec = command->put_supervisor->spec = g_new(Brood__ApplicationSettings, 1);
+    Brood__ApplicationSettings *spec = command->put_supervisor->spec =
+        g_new(Brood__ApplicationSettings, 1);
     brood__application_settings__init(spec);
     spec->name = g_strdup(name);
     spec->has_max_children = max_children >= 0;

@@ -53,7 +53,8 @@ START_TEST(spelling_out_the_defaults_is_no_change)
     MESSAGE_SET(brief->put_supervisor->spec, max_restarts, 3);
     MESSAGE_SET(full->put_supervisor->spec, max_restarts, 3);
     MESSAGE_SET(full->put_supervisor->spec, max_seconds, 5);
-    MESSAGE_SET(full->put_supervisor->spec, on_limit, BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_CHILD);
+    MESSAGE_SET(full->put_supervisor->spec, on_limit,
+                BROOD__APPLICATION_SETTINGS__ON_LIMIT__STOP_CHILD);
     ck_assert_int_eq(apply_code(state, brief), FAULT_NONE);
     uint64_t index = state_index(state);
     ck_assert_int_eq(apply_code(state, full), FAULT_NONE);

@@ -197,7 +197,7 @@ def test_an_apply_is_all_or_nothing(cluster):
     assert [child["spec"]["name"] for child in cluster.children()] == [
         "there"
     ], "children after a refused apply"
-    cluster.api("PUT", "/v1/supervisors/small", {"name": "small", "max_children": 3}, status=201)
+    cluster.api("PUT", "/v1/applications/small", {"name": "small", "max_children": 3}, status=201)
     problem = cluster.api(
         "POST", "/v1/apply", {"application": "small", "children": manifest}, status=409
     )
@@ -211,7 +211,7 @@ def test_an_apply_is_all_or_nothing(cluster):
     cluster.api("POST", "/v1/apply", {"application": "small", "children": manifest[:3]})
     problem = cluster.api(
         "POST",
-        "/v1/supervisors/small/children",
+        "/v1/applications/small/children",
         {"name": "one-more", "command": ["/bin/sleep", "1000"]},
         status=409,
     )
@@ -220,13 +220,13 @@ def test_an_apply_is_all_or_nothing(cluster):
     cluster.api("DELETE", "/v1/children/good-0?wait=stopped", status=200)
     cluster.api(
         "POST",
-        "/v1/supervisors/small/children",
+        "/v1/applications/small/children",
         {"name": "one-more", "command": ["/bin/sleep", "1000"]},
         status=201,
     )
     problem = cluster.api(
         "POST",
-        "/v1/supervisors/default/children",
+        "/v1/applications/default/children",
         {"name": "one-more", "command": ["/bin/true"]},
         status=409,
     )
@@ -243,13 +243,13 @@ def test_an_apply_is_all_or_nothing(cluster):
     counts = wait_until(
         "pruned",
         lambda: (lambda c: c if c["specs"] == 1 else None)(
-            cluster.api("GET", "/v1/supervisors/small")["counts"]
+            cluster.api("GET", "/v1/applications/small")["counts"]
         ),
     )
     assert (counts["specs"], counts["active"]) == (1, 1), "counts of the application"
-    cluster.api("DELETE", "/v1/supervisors/small?force", status=(200, 202, 204))
+    cluster.api("DELETE", "/v1/applications/small?forget&force", status=(200, 202, 204))
     wait_until(
-        "the application is gone", lambda: cluster.get("/v1/supervisors/small").status == 404
+        "the application is gone", lambda: cluster.get("/v1/applications/small").status == 404
     )
     assert [child["spec"]["name"] for child in cluster.children()] == [
         "there"

@@ -102,7 +102,7 @@ def test_a_rebalance_makes_exactly_the_moves_of_its_dry_run(cluster):
     wait_until(
         "n3 has its share", lambda: by_node(cluster) == {"n1": 5, "n2": 5, "n3": 4}, every=0.1
     )
-    assert list(cluster.api("GET", "/v1/supervisors/default")["counts"]["by_node"].items()) == [
+    assert list(cluster.api("GET", "/v1/applications/default")["counts"]["by_node"].items()) == [
         ("n1", 5),
         ("n2", 5),
         ("n3", 4),

@@ -139,7 +139,7 @@ def test_usage_is_measured_with_and_without_cgroups(cluster):
     for node in ("n1", "n2"):
         cluster.put(known_load.spec(f"load-{node}", sys.executable, **on(node)))
     cluster.put(known_load.limited_spec("limited", **on("n1")))
-    cluster.api("PUT", "/v1/supervisors/quiet", {}, (201,))
+    cluster.api("PUT", "/v1/applications/quiet", {}, (201,))
     idle = {"name": "idle", "count": 1, "command": ["/bin/sleep", "1000"], "application": "quiet"}
     idle["partition"] = "hold"  # its cgroup is named differently from those of fenced children
     cluster.apply([idle | on("n1")])

@@ -353,7 +353,7 @@ ROUTES = [
     (
         "an unknown application",
         "POST",
-        "/v1/supervisors/nobody/children",
+        "/v1/applications/nobody/children",
         GOOD,
         {},
         404,
@@ -362,7 +362,7 @@ ROUTES = [
     (
         "an application without its document",
         "PUT",
-        "/v1/supervisors/default",
+        "/v1/applications/default",
         None,
         {},
         400,
@@ -371,7 +371,7 @@ ROUTES = [
     (
         "a strategy that there is not",
         "PUT",
-        "/v1/supervisors/s",
+        "/v1/applications/s",
         {"strategy": "one_for_none"},
         {},
         400,
@@ -380,7 +380,7 @@ ROUTES = [
     (
         "more restarts than are counted",
         "PUT",
-        "/v1/supervisors/s",
+        "/v1/applications/s",
         {"max_restarts": 1001},
         {},
         400,
@@ -389,7 +389,7 @@ ROUTES = [
     (
         "a window without restarts",
         "PUT",
-        "/v1/supervisors/s",
+        "/v1/applications/s",
         {"max_seconds": 5},
         {},
         400,
@@ -398,7 +398,7 @@ ROUTES = [
     (
         "a window of no time",
         "PUT",
-        "/v1/supervisors/s",
+        "/v1/applications/s",
         {"max_restarts": 3, "max_seconds": 0},
         {},
         400,
@@ -407,7 +407,7 @@ ROUTES = [
     (
         "a limit that does nothing",
         "PUT",
-        "/v1/supervisors/s",
+        "/v1/applications/s",
         {"max_restarts": 3, "on_limit": "ignore"},
         {},
         400,
@@ -642,7 +642,7 @@ def check_problem(answer, what):
 def snapshot(cluster):
     return (
         cluster.children(),
-        cluster.api("GET", "/v1/supervisors"),
+        cluster.api("GET", "/v1/applications?settings"),
         [
             {key: node[key] for key in ("name", "labels", "eligible", "state")}
             for node in cluster.nodes()

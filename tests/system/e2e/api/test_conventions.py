@@ -41,15 +41,18 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
                 assert header in answer.headers, f"{path} has no {header}: {answer}"
         for path, body in (
             ("/v1/children/c", {"command": SLEEP}),
-            ("/v1/supervisors/default", {}),
+            ("/v1/applications/default", {}),
             ("/v1/nodes/n1", {"eligible": True}),
         ):
             write = "PATCH" if "nodes" in path else "PUT"
             tag = cluster.get(path, server=server).headers["ETag"]
             assert tag, f"{path} has no ETag"
+            # The tag of an application does not cover its workloads.
+            unchanged = 200 if "applications" in path else 304
             for known in (tag, "W/" + tag, f'"0", {tag}', "*"):
                 assert (
-                    cluster.get(path, server=server, headers={"If-None-Match": known}).status == 304
+                    cluster.get(path, server=server, headers={"If-None-Match": known}).status
+                    == unchanged
                 ), f"GET {path} with If-None-Match: {known}"
             assert (
                 cluster.get(path, server=server, headers={"If-None-Match": '"0"'}).status == 200
@@ -62,7 +65,7 @@ def test_responses_have_the_standard_headers_and_obey_preconditions(cluster):
                 ), f"{write} {path} with {condition}"
                 kept = [
                     answer.json[kind]
-                    for kind in ("child", "supervisor", "node")
+                    for kind in ("child", "application", "node")
                     if kind in answer.json
                 ]
                 assert len(kept) == 1, f"{write} {path}: the present object in the 412"
@@ -165,18 +168,18 @@ def test_a_head_response_has_no_body(cluster):
 
 
 @pytest.mark.cluster(servers=3, agents=1)
-def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
+def test_a_manifest_makes_the_application_that_it_names(cluster):
     manifest = {"application": "shop", "children": [{"name": "web", "count": 2, "command": SLEEP}]}
     for server in both(cluster):
-        cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
+        cluster.api("GET", "/v1/applications/shop", status=404, server=server)
         plan = cluster.api("POST", "/v1/apply?dry_run", manifest, server=server)["plan"]
         assert [(step["name"], step["action"]) for step in plan] == [("web", "create")]
-        cluster.api("GET", "/v1/supervisors/shop", status=404, server=server)
+        cluster.api("GET", "/v1/applications/shop", status=404, server=server)
         cluster.api("POST", "/v1/apply", manifest, server=server)
-        cluster.api("PUT", "/v1/supervisors/shop", {"max_children": 3}, server=server)
+        cluster.api("PUT", "/v1/applications/shop", {"max_children": 3}, server=server)
         cluster.api("POST", "/v1/apply", manifest, server=server)
         assert (
-            cluster.api("GET", "/v1/supervisors/shop", server=server)["max_children"] == 3
+            cluster.api("GET", "/v1/applications/shop", server=server)["max_children"] == 3
         ), "a manifest without settings leaves those that are there"
         problem = cluster.api(
             "POST",
@@ -187,10 +190,10 @@ def test_a_manifest_makes_the_supervisor_that_it_names(cluster):
         )
         assert problem["code"] == "limit", "past max_children"
         cluster.wait_all_running(2, query="application=shop")
-        cluster.api("DELETE", "/v1/supervisors/shop?force", status=202, server=server)
+        cluster.api("DELETE", "/v1/applications/shop?forget&force", status=202, server=server)
         wait_until(
             "it is gone with its children",
-            lambda s=server: cluster.get("/v1/supervisors/shop", server=s).status == 404
+            lambda s=server: cluster.get("/v1/applications/shop", server=s).status == 404
             and not cluster.children(),
         )
     once = {"Idempotency-Key": "release-7"}

@@ -93,7 +93,7 @@ def furnish(api, cluster):
         lambda: all(server["version"] for server in cluster.api("GET", "/v1/cluster")["servers"]),
     )
     blob = api("pushBlob", 201).json["sha256"]
-    api("putSupervisor", 201)
+    api("putApplication", 201)
     api(
         "putChild",
         201,
@@ -472,18 +472,18 @@ def whole_removals(api):
 def removals(api):
     """A child that ignores its stop signal holds itself and its application in the middle of their
     removal."""
-    exercise(api, "putSupervisor", 200)
+    exercise(api, "putApplication", 200)
     stubborn = SLEEP | {"application": "shop", "stop_signal": "SIGCONT", "shutdown_ms": -1}
     pid = api("putChild", 201, stubborn, name="stubborn", **RUNNING).json["pid"]
     for name in ("stopChild", "deleteChild"):
         api(name, 504, name="stubborn", wait="stopped", timeout_ms=1)
-    exercise(api, "deleteSupervisor", 202, force=True)
+    exercise(api, "deleteApplication", 202, name="shop", forget=True, force=True)
     for name in ("startChild", "stopChild", "restartChild", "dismissFailure", "joinGroup"):
         api(name, 409, name="stubborn")
-    api("putSupervisor", 409)
+    api("putApplication", 409)
     api("putChild", 409, stubborn, name="another")
     os.kill(pid, signal.SIGKILL)
-    api("deleteSupervisor", 409, name="default")
+    api("deleteApplication", 409, name="default", forget=True)
     exercise(api, "pushBlob", 200)
     api("deleteBlob", 409)
     exercise(api, "deleteChild", 200, wait="stopped")

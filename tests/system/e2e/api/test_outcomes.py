@@ -50,7 +50,7 @@ def test_every_request_to_a_service_has_taken_effect_when_its_wait_ends(cluster)
     waited(cluster, "POST", "applications/shop/start")
     assert cluster.api("GET", "/v1/services/web")["state"] == "ready", "after start"
     waited(cluster, "POST", "nodes/n2/drain", None, 409, "blocked")
-    waited(cluster, "DELETE", "supervisors/shop?force")
+    waited(cluster, "DELETE", "applications/shop?forget&force")
     assert cluster.children() == [], "after the removal"
 
 

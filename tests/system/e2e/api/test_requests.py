@@ -237,7 +237,7 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
         ("DELETE", "/v1/children/c?dry_run", None),
         ("POST", "/v1/children/c/stop?dry_run", None),
         ("POST", "/v1/nodes/n1/drain?dry_run", {"deadline_ms": 1000}),
-        ("PUT", "/v1/supervisors/dry?dry_run", {"name": "dry"}),
+        ("PUT", "/v1/applications/dry?dry_run", {"name": "dry"}),
     ):
         answer = cluster.request(method, path, body)
         assert 200 <= answer.status < 300, f"{method} {path}: {answer}"
@@ -246,10 +246,10 @@ def test_the_api_supports_preconditions_pagination_and_dry_runs(cluster):
 
     key = {"Idempotency-Key": "order-1"}
     one = cluster.request(
-        "POST", "/v1/supervisors/default/children", {"name": "once", "command": SLEEP}, headers=key
+        "POST", "/v1/applications/default/children", {"name": "once", "command": SLEEP}, headers=key
     )
     two = cluster.request(
-        "POST", "/v1/supervisors/default/children", {"name": "once", "command": SLEEP}, headers=key
+        "POST", "/v1/applications/default/children", {"name": "once", "command": SLEEP}, headers=key
     )
     assert (one.status, two.status) == (201, 201), "the same POST twice under one Idempotency-Key"
 

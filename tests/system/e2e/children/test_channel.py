@@ -89,7 +89,7 @@ def test_the_socket_path_works_for_another_user_and_in_a_sandbox(cluster):
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
 def test_a_child_calls_only_the_names_that_its_spec_lists(cluster):
     for application in ("shop", "bank"):
-        cluster.api("PUT", f"/v1/supervisors/{application}", {}, (201,))
+        cluster.api("PUT", f"/v1/applications/{application}", {}, (201,))
     cluster.api(
         "PUT",
         "/v1/services/room",

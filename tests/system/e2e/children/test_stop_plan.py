@@ -98,7 +98,7 @@ class Stack:
     def deploy(self):
         if self.kind == "sibling_restart":
             self.cluster.api(
-                "PUT", "/v1/supervisors/shop", {"strategy": "rest_for_one"}, status=(201,)
+                "PUT", "/v1/applications/shop", {"strategy": "rest_for_one"}, status=(201,)
             )
         if self.is_on_one_node:
             self.run("node", "cordon", "n2")
@@ -142,7 +142,7 @@ OPERATIONS = {
     "rm_file": lambda stack: stack.run("rm", "-f", stack.manifest()),
     "rm_supervisor": lambda stack: stack.run("rm", "application/shop"),
     "delete_supervisor": lambda stack: stack.cluster.api(
-        "DELETE", "/v1/supervisors/shop?force", status=(200, 202)
+        "DELETE", "/v1/applications/shop?forget&force", status=(200, 202)
     ),
     "sibling_restart": lambda stack: os.kill(stack.cluster.child("idle")["pid"], signal.SIGKILL),
     "drain": lambda stack: stack.run("node", "drain", "n1"),

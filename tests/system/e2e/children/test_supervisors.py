@@ -38,7 +38,7 @@ def put_three(cluster, strategy, web_stop_ms=600, **limits):
     """db, cache and web of the application 'shop', each on a node of its own; they take a while to
     end. None is ready before it has written that it has started: the order of these lines is the
     order of the starts."""
-    cluster.api("PUT", "/v1/supervisors/shop", dict(limits, strategy=strategy), status=201)
+    cluster.api("PUT", "/v1/applications/shop", dict(limits, strategy=strategy), status=201)
     names = ("db", "cache", "web")
     ready = {
         "type": "command",
@@ -69,7 +69,7 @@ def put_three(cluster, strategy, web_stop_ms=600, **limits):
 def all_run_again(cluster, names, fences, slow_seconds=30):
     def again():
         children = [cluster.child(name) for name in names]
-        plan = cluster.api("GET", "/v1/supervisors/shop")["plan"]
+        plan = cluster.api("GET", "/v1/applications/shop")["plan"]
         done = plan is None and all(
             child["state"] == "running" and child["fence"] > fences[child["spec"]["name"]]
             for child in children
@@ -96,7 +96,7 @@ def test_one_for_all_over_three_nodes_is_completed_though_the_leader_dies_in_the
         lambda: cluster.child("web", server=other)["state"] == "stopping",
         every=0.005,
     )
-    shown = cluster.api("GET", "/v1/supervisors/shop", server=other)["plan"]
+    shown = cluster.api("GET", "/v1/applications/shop", server=other)["plan"]
     assert (
         shown and shown["step"] == "stopping" and "'db' has terminated" in shown["reason"]
     ), f"the plan is not shown: {shown}"
@@ -143,7 +143,7 @@ def test_rest_for_one_restarts_those_that_were_created_later(cluster):
     cluster.api("POST", "/v1/children/cache/start?wait=running")
     before["db"] = cluster.child("db")["fence"]
     # An application may change its mind.
-    cluster.api("PUT", "/v1/supervisors/shop", {"strategy": "one_for_one"})
+    cluster.api("PUT", "/v1/applications/shop", {"strategy": "one_for_one"})
     os.kill(cluster.child("db")["pid"], signal.SIGKILL)
     # Its agent may not have heard of that yet: then the servers place it anew, after two seconds.
     wait_until(
@@ -165,7 +165,7 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
     def application(name, on_limit):
         cluster.api(
             "PUT",
-            f"/v1/supervisors/{name}",
+            f"/v1/applications/{name}",
             {"max_restarts": 3, "max_seconds": 60, "on_limit": on_limit},
             status=201,
         )
@@ -192,14 +192,14 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
     assert (
         "'all-bad': exited with code 3" in good["reason"]
     ), f"the sibling's reason is '{good['reason']}'"
-    shown = cluster.api("GET", "/v1/supervisors/all")
+    shown = cluster.api("GET", "/v1/applications/all")
     assert (shown["counts"]["failed"], shown["counts"]["by_state"], shown["counts"]["by_node"]) == (
         2,
         {"failed": 2},
         {},
     )
     assert shown["reason"], "the supervisor says no reason"
-    assert "3 in 60 s, stop_all" in cluster.run("show", "application/all").stdout
+    assert "at most 3 in 60 s, then stop_all" in cluster.run("show", "application/all").stdout
 
     assert_stays(
         "the sibling's state", lambda: cluster.child("all-good")["state"], 1, equal_to="failed"
@@ -207,7 +207,7 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
     # By hand all of it begins anew, with another count.
     cluster.api("POST", "/v1/children/all-good/start?wait=running")
     assert (
-        cluster.api("GET", "/v1/supervisors/all")["reason"] == ""
+        cluster.api("GET", "/v1/applications/all")["reason"] == ""
     ), "its reason after a start by hand"
     before = cluster.child("one-bad")["restarts"]
     cluster.api("POST", "/v1/children/one-bad/start")
@@ -219,7 +219,9 @@ def test_exceeding_max_restarts_stops_the_child_or_all_siblings(cluster):
 @pytest.mark.cluster(servers=1, agents=3)
 def test_a_crash_loop_does_not_affect_99_siblings(cluster):
     """BROOD_LOOPER_SECONDS: how long it is watched."""
-    cluster.api("PUT", "/v1/supervisors/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201)
+    cluster.api(
+        "PUT", "/v1/applications/crowd", {"max_restarts": 6, "max_seconds": 600}, status=201
+    )
     cluster.apply([cluster.witness_spec("good", "beat=0", count=99)], application="crowd")
     cluster.wait_all_running(99)
     pids = {child["spec"]["name"]: child["pid"] for child in cluster.children("application=crowd")}
@@ -265,7 +267,7 @@ def test_a_crash_loop_does_not_affect_99_siblings(cluster):
     assert (
         len(cluster.starts("limited")) <= 8
     ), "it was started more often than its application allows"
-    counts = cluster.api("GET", "/v1/supervisors/crowd")["counts"]
+    counts = cluster.api("GET", "/v1/applications/crowd")["counts"]
     assert (counts["by_state"], sum(counts["by_node"].values())) == (
         {"failed": 1, "running": 99},
         99,
@@ -275,7 +277,7 @@ def test_a_crash_loop_does_not_affect_99_siblings(cluster):
 @pytest.mark.cluster(servers=1, agents=1)
 def test_neither_a_surge_replica_nor_a_dead_warden_counts_against_a_supervisor(cluster):
     limit = {"strategy": "one_for_all", "max_restarts": 0, "on_limit": "stop_all"}
-    cluster.api("PUT", "/v1/supervisors/shop", limit, status=(201,))
+    cluster.api("PUT", "/v1/applications/shop", limit, status=(201,))
 
     def release(*command, stable_ms=600000, **fields):
         children = [
@@ -311,6 +313,6 @@ def test_the_leader_completes_a_large_release_and_the_deletion_of_its_supervisor
     ]
     cluster.api("POST", "/v1/apply", {"manifests": manifests})
     wait_until("all exist", lambda: cluster.api("GET", "/v1/services/c")["replicas"] == 600, 60)
-    cluster.api("DELETE", "/v1/supervisors/big?force", None, 202)
-    wait_until("it is gone", lambda: cluster.get("/v1/supervisors/big").status == 404, 60)
+    cluster.api("DELETE", "/v1/applications/big?forget&force", None, 202)
+    wait_until("it is gone", lambda: cluster.get("/v1/applications/big").status == 404, 60)
     assert cluster.get("/v1/services/c").status == 404

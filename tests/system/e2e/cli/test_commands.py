@@ -163,7 +163,7 @@ def test_exit_codes_say_what_went_wrong(cluster):
         write_json(cluster, "bad.json", {"name": "bad", "command": []}),
     )
     check(cluster, DONE, "run", "small", "--", "/bin/sleep", "100000")
-    cluster.api("PUT", "/v1/supervisors/full", {"name": "full", "max_children": 1}, status=201)
+    cluster.api("PUT", "/v1/applications/full", {"name": "full", "max_children": 1}, status=201)
     full = write_json(
         cluster,
         "full.json",
@@ -263,9 +263,9 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
         "field /command",
     )
     refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json:1: child 'bad'")
-    assert (cluster.children(), len(cluster.api("GET", "/v1/supervisors")["items"])) == (
+    assert (cluster.children(), len(cluster.api("GET", "/v1/applications?settings")["items"])) == (
         [],
-        1,
+        0,
     ), "what there is after manifests that were refused"
     check(
         cluster,
@@ -335,10 +335,10 @@ def test_logs_and_events_follow_until_interrupted(cluster):
 @pytest.mark.cluster(servers=1, agents=1)
 def test_run_waits_for_a_name_that_is_being_removed_only_until_its_timeout(cluster):
     stubborn = ["/bin/sh", "-c", "trap '' TERM; exec sleep 100000"]
-    cluster.api("PUT", "/v1/supervisors/shop", {"name": "shop"}, status=201)
+    cluster.api("PUT", "/v1/applications/shop", {"name": "shop"}, status=201)
     for name, application, removed, code, words in (
         ("web", "default", "children/web", TIMEOUT, "waiting for the removed child"),
-        ("db", "shop", "supervisors/shop", CONFLICT, "being removed"),
+        ("db", "shop", "applications/shop?forget", CONFLICT, "being removed"),
     ):
         run = ("run", name, "--application", application)
         check(cluster, DONE, *run, "--shutdown", "10m", "--", *stubborn)

@@ -201,11 +201,13 @@ def test_output_of_show_ps_and_export_can_be_applied_unchanged(cluster):
     } == pids, "processes"
 
     whole = cluster.run("export").stdout
-    settings = cluster.api("GET", "/v1/supervisors/shop")
-    cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
-    wait_until("the application is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
+    settings = cluster.api("GET", "/v1/applications/shop")
+    cluster.api("DELETE", "/v1/applications/shop?forget&force", status=(202, 204))
+    wait_until(
+        "the application is gone", lambda: cluster.get("/v1/applications/shop").status == 404
+    )
     apply(whole, ".yaml")
-    made = cluster.api("GET", "/v1/supervisors/shop")
+    made = cluster.api("GET", "/v1/applications/shop")
     assert [made[key] for key in ("strategy", "max_restarts")] == [
         settings[key] for key in ("strategy", "max_restarts")
     ]

@@ -270,7 +270,7 @@ def test_the_proxy_trusts_neither_clients_nor_programs(cluster):
         client = visit(data)
         assert (client.read_failure(), client.read()) == ((400, "invalid_request"), b""), data
     assert visit(request("Cookie: " + "a" * 40000)).read_status() == 431
-    assert visit(request(host="key.web.localhost")).read_status() == 404
+    assert visit(request(host="key--web.localhost")).read_status() == 404
 
     claims = ("X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Real-IP: 192.0.2.1")
     dropped = (
@@ -432,20 +432,22 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
     cluster.api("PATCH", "/v1/cluster", {"proxy_url": "http://apps.test"})
     proxy = start_proxy(cluster)
     client = visit(b"")
-    assert ask("Alice.Notes.Apps.Test.:80") == "alice"
+    assert ask("Alice--Notes.Apps.Test.:80") == "alice"
     assert ask("b--c--notes.apps.test") == "b--c"
     for host in (
-        "www.alice.notes.apps.test",
+        "alice.notes.apps.test",
+        "www.alice--notes.apps.test",
         "a" * 57 + "--notes.apps.test",
         "notes.apps.test",
-        ".notes.apps.test",
-        "a.other.apps.test",
-        "a.notes.localhost",
+        "--notes.apps.test",
+        "a--other.apps.test",
+        "a--notes.localhost",
         "[::1]",
     ):
         assert ask(host) == 404, host
+    assert b"KEY--SERVICE.DOMAIN" in visit(request(host="alice.notes.apps.test")).read_response()[1]
     assert proxy.stop() == 0
-    assert "a.other.apps.test / 404 " in proxy.log_text()
+    assert "a--other.apps.test / 404 " in proxy.log_text()
     assert "lower case" in cluster.run("start", "notes/PR-7").stderr
 
     any_case = {"key_pattern": "[A-Za-z@.]+"}
@@ -455,8 +457,8 @@ def test_the_proxy_takes_the_key_from_the_host_or_only_from_the_header(cluster):
     client = visit(b"")
     assert ask("users.localhost", "x-user: Bob@example.com") == "Bob@example.com"
     assert ask("notes.localhost") == 404
-    assert ask("alice.notes.localhost") == 404
-    assert ask("alice.notes.localhost", "X-User: bob") == 404
+    assert ask("alice--notes.localhost") == 404
+    assert ask("alice--notes.localhost", "X-User: bob") == 404
     client = visit(b"", source="127.0.0.9")
     assert ask("notes.localhost", "X-User: bob") == 403
     for second in ("X-User: alice", "X_User: alice", "Connection: X-User"):
@@ -543,22 +545,22 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
     command = sys.executable, "-Sc", SHOW_KEY
     deploy(cluster, "notes", "on_demand", *command, on_demand={"max_running": 1})
     deploy(cluster, "rooms", "on_demand", *command, on_demand={"max_running": 1, "idle_ms": 0})
-    cluster.api("PUT", "/v1/supervisors/strict", {"max_restarts": 0}, 201)
+    cluster.api("PUT", "/v1/applications/strict", {"max_restarts": 0}, 201)
     deploy(cluster, "broken", "on_demand", "/bin/false", application="strict")
     start_proxy(cluster)
-    assert ask("alice.notes") == (200, b"alice")
+    assert ask("alice--notes") == (200, b"alice")
     keys = [f"user{number}" for number in range(6)]
-    visitors = [visit(request(host=f"{key}.notes.localhost")) for key in keys]
+    visitors = [visit(request(host=f"{key}--notes.localhost")) for key in keys]
     assert [each.read_response() for each in visitors] == [(200, key.encode()) for key in keys]
-    assert ask("alice.rooms") == (200, b"alice")
-    assert ask("bob.rooms") == (
+    assert ask("alice--rooms") == (200, b"alice")
+    assert ask("bob--rooms") == (
         429,
         b"429 Too Many Requests\nThe service has reached one of its limits.\n",
     )
     unavailable = b"503 Service Unavailable\n"
     assert ask("alice.broken") == (503, unavailable + b"The program has failed to start.\n")
     assert cluster.run("stop", "notes").returncode == 0
-    assert ask("alice.notes") == (503, unavailable + b"The service is stopped.\n")
+    assert ask("alice--notes") == (503, unavailable + b"The service is stopped.\n")
 
 
 @pytest.mark.parametrize("lost", ["proxy", "agent"])
@@ -566,7 +568,7 @@ def test_a_worker_that_may_have_a_stream_does_not_give_way_when_a_link_ends(clus
     command = sys.executable, "-Sc", STREAM
     deploy(cluster, "notes", "on_demand", *command, on_demand={"max_running": 1})
     proxy = start_proxy(cluster)
-    client = visit(request(*UPGRADE, host="alice.notes.localhost"))
+    client = visit(request(*UPGRADE, host="alice--notes.localhost"))
     assert client.read_status() == 101
     [alice] = cluster.children("service=notes")
     if lost == "proxy":
@@ -586,8 +588,8 @@ def test_a_host_is_called_unknown_only_if_the_servers_confirm_that(cluster):
     deploy(cluster, "notes", "on_demand", sys.executable, "-Sc", SHOW_KEY)
     cluster.server(1).freeze()
     proxy.thaw()
-    assert visit(request(host="bob.old.localhost")).read_failure() == (503, "stopped")
-    alice, unknown = (visit(request(host=f"{name}.localhost")) for name in ("alice.notes", "none"))
+    assert visit(request(host="bob--old.localhost")).read_failure() == (503, "stopped")
+    alice, unknown = (visit(request(host=f"{name}.localhost")) for name in ("alice--notes", "none"))
     answered, _, _ = select.select([alice.socket, unknown.socket], [], [], 1.5)
     assert not answered
     cluster.server(1).thaw()
@@ -609,7 +611,7 @@ def test_a_proxy_child_holds_requests_and_is_not_ready_until_it_has_reached_the_
     cluster.put({"name": "proxy", **spec}, wait=None)
     wait_until("it has failed", lambda: "cannot list" in cluster.run("logs", "proxy").stdout)
     alice, unknown, impatient = (
-        visit(request(host=f"{name}.localhost")) for name in ("alice.notes", "none", "bob.notes")
+        visit(request(host=f"{name}.localhost")) for name in ("alice--notes", "none", "bob--notes")
     )
     wait_until("they are held", lambda: metric("held_requests") == 3)
     impatient.close()

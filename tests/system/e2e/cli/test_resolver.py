@@ -72,7 +72,7 @@ def test_a_name_selects_the_same_children_in_every_command(cluster):
         for name in ("nothing", "node/web"):
             check(cluster, NOT_FOUND, command, name)
 
-    cluster.api("PUT", "/v1/supervisors/shop", {"max_restarts": 0})
+    cluster.api("PUT", "/v1/applications/shop", {"max_restarts": 0})
     with begun(cluster, "logs", "shop", "--follow") as logs:
         read_until(logs, "pid")
         crashes = {"command": ["/bin/sh", "-c", "echo broken; exit 1"]}

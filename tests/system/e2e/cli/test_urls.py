@@ -111,16 +111,16 @@ def test_the_url_of_a_key_leads_to_that_key(cluster):
         ("notes", "alice", "alice.notes.example"),
         ("notes", "www", "www--notes.apps.example"),
         ("notes", "blog", "blog--notes.apps.example"),
-        ("notes", "a.b", "a.b--notes.apps.example"),
         ("wiki", "a--b-", "a--b---wiki.apps.example"),
-        ("wiki", "k" * 63, "k" * 63 + ".wiki.apps.example"),
+        ("wiki", "k" * 57, "k" * 57 + "--wiki.apps.example"),
     ):
         url = f"http://{host}:{proxy_port()}"
         response = visit(request(host=urllib.parse.urlsplit(url).netloc)).read_response()
         assert response == (200, f"{key} {url}".encode())
         assert cluster.api("GET", f"/v1/services/{service}/keys/{key}")["url"] == url
-    cluster.run("start", "wiki/Bob")
-    assert cluster.api("GET", "/v1/services/wiki/keys/Bob")["url"] is None
+    for key in "Bob", "a.b", "k" * 58:
+        cluster.run("start", f"wiki/{key}")
+        assert cluster.api("GET", f"/v1/services/wiki/keys/{key}")["url"] is None
     environment = cluster.run("exec", "wiki/Bob", "--", "env").stdout
     assert "BROOD_KEY=Bob" in environment and "BROOD_URL" not in environment
 

@@ -51,7 +51,7 @@ def deploy_notebooks(cluster, on_demand, **fields):
 
 
 def begin(key, path, *headers):
-    return visit(request(*headers, line=f"GET {path} HTTP/1.1", host=f"{key}.lab.localhost"))
+    return visit(request(*headers, line=f"GET {path} HTTP/1.1", host=f"{key}--lab.localhost"))
 
 
 def get(key, path="/"):
@@ -157,7 +157,9 @@ def test_a_tab_that_reconnects_waits_and_then_gives_way_before_a_user_who_has_pa
 @pytest.mark.timeout(120)
 def test_a_streamed_answer_that_gives_way_does_not_look_complete(cluster):
     deploy_notebooks(cluster, {"max_running": 1})
-    answer = visit(request("Content-Length: 0", line="POST / HTTP/1.1", host="alice.lab.localhost"))
+    answer = visit(
+        request("Content-Length: 0", line="POST / HTTP/1.1", host="alice--lab.localhost")
+    )
     assert answer.read_status() == 200
     wait_until("its time is up", lambda: "a silent" in show(cluster, "alice"), 60)
     assert get("bob") == 200

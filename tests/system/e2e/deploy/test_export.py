@@ -45,8 +45,8 @@ def test_applying_an_export_revives_nothing(cluster, client):
 
     apply()
     assert ran.read_text() == "", "what ran in the same cluster"
-    cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
-    wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
+    cluster.api("DELETE", "/v1/applications/shop?forget&force", status=(202, 204))
+    wait_until("all is gone", lambda: cluster.get("/v1/applications/shop").status == 404)
     apply()
     apply()
     assert wait_until("web-0 has run", ran.read_text) == "web-0\n", "what ran"
@@ -81,7 +81,7 @@ def test_a_service_is_written_with_one_put(cluster):
     for status in (200, 412):
         cluster.api("PUT", path, web, (status,), headers={"If-None-Match": "*"})
     assert not cluster.api("POST", "/v1/apply", web | {"name": "web"})["changed"], "as an apply"
-    cluster.api("PUT", "/v1/supervisors/b", {}, (201,))
+    cluster.api("PUT", "/v1/applications/b", {}, (201,))
     cluster.api("PUT", path, web | {"application": "b"}, (409,))
     cluster.api("PUT", path + "?adopt", web | {"application": "b", "count": 3})
     assert cluster.api("GET", path)["count"] == 3
@@ -125,8 +125,8 @@ def test_the_yaml_of_an_export_means_the_same_as_its_json(cluster):
     cluster.api("GET", "/v1/export?format=xml", status=(400,))
     assert "timeout_ms" not in text and "deadline_ms" not in text, text
     check(cluster, DONE, "diff", "-f", "-", stdin=text)
-    cluster.api("DELETE", "/v1/supervisors/shop?force", status=(202, 204))
-    wait_until("all is gone", lambda: cluster.get("/v1/supervisors/shop").status == 404)
+    cluster.api("DELETE", "/v1/applications/shop?forget&force", status=(202, 204))
+    wait_until("all is gone", lambda: cluster.get("/v1/applications/shop").status == 404)
     cluster.api("POST", "/v1/apply", text.encode(), headers={"Content-Type": "application/yaml"})
     assert cluster.api("GET", "/v1/export") == exported, "the second export"
 

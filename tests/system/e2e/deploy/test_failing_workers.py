@@ -239,7 +239,7 @@ def test_only_a_visitor_keeps_the_files_of_a_trial_whose_node_is_lost(cluster, i
         cluster.api("POST", "/v1/apply", {"children": [entry]}, status=(200, 202))
 
     def add_page(page):
-        head = request(line=f"POST /{page} HTTP/1.0", host="a.wiki.localhost")
+        head = request(line=f"POST /{page} HTTP/1.0", host="a--wiki.localhost")
         with contextlib.closing(visit(head)) as client:
             return client.read_response()
 

@@ -548,7 +548,7 @@ def test_a_pipeline_can_check_diff_run_jobs_prune_and_roll_back(cluster):
         ).split()
 
     report = release("apply", 1, DONE, "--wait")
-    assert ([step["name"] for step in report["supervisors"]], report["outcome"]) == (
+    assert ([step["name"] for step in report["applications"]], report["outcome"]) == (
         ["api", "mail", "web"],
         "succeeded",
     )

@@ -144,7 +144,7 @@ def test_operations_beside_a_canary_report_their_own_result(cluster):
     log = check(cluster, DONE, "scale", "web", "3")
     assert TIMED.findall(log)[0].endswith(": scale 'web' to 3"), log
     assert log.endswith(" replicas are ready, 2 with an earlier release\n"), log
-    assert "STRATEGY" not in check(cluster, DONE, "show", "shop")
+    assert "strategy" not in check(cluster, DONE, "show", "shop")
 
 
 @pytest.mark.timeout(120)

@@ -153,7 +153,7 @@ def test_the_readable_form_means_the_same_everywhere(cluster):
     ]:
         assert found == wanted, "a stored value"
 
-    cluster.api("PUT", "/v1/supervisors/other", "max_children: 1", 201, headers=YAML)
+    cluster.api("PUT", "/v1/applications/other", "max_children: 1", 201, headers=YAML)
     for path in ("/v1/children/one", "/v1/services/two"):
         text = "command: [x]\ncwd: x\nsecrets: {A: {from_env: PATH}}"
         errors = cluster.api("PUT", path, text, 400, headers=YAML)["errors"]

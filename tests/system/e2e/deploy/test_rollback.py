@@ -64,4 +64,4 @@ def test_a_rollback_does_what_its_plan_says(cluster):
     release(3)
     await_builds(3, 3)
 
-    cluster.api("PUT", "/v1/supervisors/worker", {}, 409)
+    cluster.api("PUT", "/v1/applications/worker", {}, 409)

@@ -61,7 +61,7 @@ class Database:
     def visit(self, method, path, seconds):
         """Returns None if the proxy reports a failure."""
         with contextlib.closing(connect(PROXY, seconds * self.slow)) as connection:
-            host = {"Host": f"alice.{self.name}.localhost"}
+            host = {"Host": f"alice--{self.name}.localhost"}
             response = send_request(connection, method, path, None, host)
         if response.status not in (200, 502, 503, 504):
             violated(f"{self.name}: {method} {path}: {response.status} {response.text}")

@@ -158,7 +158,7 @@ class Fossil(Application):
         return {"count": "on_demand", "command": command, "ports": {"http": 0}, "expose": "http"}
 
     def write(self):
-        id, host = next(self.ids), f"alice.{self.service}.localhost"
+        id, host = next(self.ids), f"alice--{self.service}.localhost"
         headers = {"Host": host, "Referer": f"http://{host}/"}
         headers["Content-Type"] = "application/x-www-form-urlencoded"
         body = f"page=P{id}&isnew=1&content={os.urandom(500).hex()}"

@@ -48,7 +48,7 @@ def outlast_retention(cluster):
     check(cluster, DONE, "cluster", "set", "--retention", "1s")
     cluster.apply([{"name": "clock", "command": ["sleep", "1000"]}], application="clock")
     check(cluster, DONE, "rm", "service/clock")
-    wait_until("it has expired", lambda: cluster.get("/v1/supervisors/clock").status == 404)
+    wait_until("it has expired", lambda: cluster.get("/v1/applications/clock").status == 404)
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)

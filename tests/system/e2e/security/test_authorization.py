@@ -29,7 +29,7 @@ ALLOWED = {
     " ".join(CALLERS[1:]): "GET tokens/self, POST session, DELETE session",
     "read operate elsewhere here admin": """
         GET usage, GET traffic, GET export, GET names, GET search,
-        GET children, GET supervisors, GET groups, GET events, GET nodes,
+        GET children, GET groups, GET events, GET nodes,
         GET nodes/{name}, GET cluster, GET rollouts, GET blobs/{sha256}, GET services,
         GET problems, GET status, GET applications""",
     "metrics read operate elsewhere here admin": "GET targets/children, GET targets/agents",
@@ -40,7 +40,7 @@ ALLOWED = {
     ),
     "read operate here admin": """
         GET names/{name}, POST names/{name}/check, GET children/{name},
-        GET children/{name}/logs, GET children/{name}/events, GET supervisors/{name},
+        GET children/{name}/logs, GET children/{name}/events,
         GET rollouts/{id}, GET names/{name}/members,
         GET services/{name}, GET children/{name}/runs, GET applications/{name},
         GET applications/{name}/releases, GET applications/{name}/releases/{number},
@@ -70,7 +70,7 @@ ALLOWED = {
     "here admin": """
         PUT names/{name}, DELETE names/{name}, PUT children/{name}, DELETE children/{name},
         DELETE applications/{name}, PUT children/{name}/files, POST children/{name}/restore,
-        PUT supervisors/{name}, DELETE supervisors/{name}, POST supervisors/{name}/children,
+        PUT applications/{name}, POST applications/{name}/children,
         PUT groups/{group}/members/{name}, DELETE groups/{group}/members/{name}, POST apply,
         POST rollouts/{id}/pause, POST rollouts/{id}/resume, POST rollouts/{id}/abort,
         POST rollouts/{id}/rollback, POST rollouts/{id}/promote,
@@ -164,7 +164,7 @@ def example(route, operation, names):
         "PUT /v1/children/web": dict(SPEC, application="shop"),
         "POST /v1/children/web/runs": dict(SPEC, application="shop", restart="temporary"),
         "PUT /v1/services/api": dict(SPEC, application="shop", count=1),
-        "POST /v1/supervisors/shop/children": dict(SPEC, name="new"),
+        "POST /v1/applications/shop/children": dict(SPEC, name="new"),
         "POST /v1/apply": {"application": "shop", "children": [dict(SPEC, name="new")]},
     }
     return path + "?follow=false" * (path == "/v1/events"), own.get(f"{method} {path}", body)
@@ -206,7 +206,6 @@ def test_every_route_requires_its_documented_right(cluster):
         "members": "web",
         "data": "web",
         "applications": "shop",
-        "supervisors": "shop",
         "groups": "front",
         "releases": "1",
         "nodes": "n1",
@@ -313,8 +312,8 @@ def check_writes(cluster, shop):
             {"application": "shop", "adopt": True, "children": [dict(SPEC, name="ledger")]},
         )
     refused(cluster, shop, "PUT", "/v1/children/ledger", own, **{"If-Match": '"1"'})
-    refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="ledger"))
-    refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(own, name="mainframe"))
+    refused(cluster, shop, "POST", "/v1/applications/shop/children", dict(own, name="ledger"))
+    refused(cluster, shop, "POST", "/v1/applications/shop/children", dict(own, name="mainframe"))
     refused(
         cluster,
         shop,
@@ -358,7 +357,7 @@ def check_writes(cluster, shop):
         dict(SPEC, application="bank", groups=["front"]),
         field="/application",
     )
-    refused(cluster, prefix, "DELETE", "/v1/supervisors/bank", words="the child 'teller'")
+    refused(cluster, prefix, "DELETE", "/v1/applications/bank?forget", words="the child 'teller'")
     ledger = {"application": "bank", "children": [dict(SPEC, name="ledger")]}
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, prune=True), "the child 'teller'")
     refused(cluster, prefix, "POST", "/v1/apply", dict(ledger, strategy="one_for_all"))
@@ -382,7 +381,7 @@ def check_reads(cluster, shop):
     assert (
         cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"] is None
     ), "a cursor past what it may see"
-    assert listed("/v1/supervisors") == ["shop"]
+    assert listed("/v1/applications?settings") == ["shop"]
     assert listed("/v1/names") == listed("/v1/children")
     assert listed("/v1/groups") == ["both", "front"]
     assert listed("/v1/groups/both", "members") == ["web"], "its members of a shared group"
@@ -481,7 +480,7 @@ def check_keys(cluster, shop):
     for _ in range(2):
         cluster.api(
             "POST",
-            "/v1/supervisors/shop/children",
+            "/v1/applications/shop/children",
             dict(SPEC, name="once"),
             201,
             headers={**shop, **key},
@@ -489,7 +488,7 @@ def check_keys(cluster, shop):
     cluster.api(
         "PUT", "/v1/children/once?adopt", dict(SPEC, application="bank", env={"A": "confidential"})
     )
-    refused(cluster, shop, "POST", "/v1/supervisors/shop/children", dict(SPEC, name="once"), **key)
+    refused(cluster, shop, "POST", "/v1/applications/shop/children", dict(SPEC, name="once"), **key)
 
 
 def check_services(cluster, shop):

@@ -26,7 +26,7 @@ def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
         assert token["secret"] not in cookie + response.text, "the token is readable"
         return {"Authorization": f"Session {response.json['key']}", "Cookie": cookie}
 
-    def ask(headers, status, method="PUT", path="/v1/supervisors/shop"):
+    def ask(headers, status, method="PUT", path="/v1/applications/shop"):
         response = cluster.request(method, path, {}, follower, headers)
         assert response.status == status, f"{method} {path} with {headers}"
         return response
@@ -43,7 +43,7 @@ def test_a_session_needs_both_halves_and_has_the_rights_of_its_token(cluster):
     ):
         ask(session | change, 401)
     ask(session | {"Origin": "https://127.0.0.1:1"}, 403)
-    ask(session, 403, path="/v1/supervisors/bank")
+    ask(session, 403, path="/v1/applications/bank")
     ask(session | {"Cookie": f"{other['Cookie']}; {session['Cookie']}"}, 201)
     large = "; ".join(f"sso{number}={'0' * 4000}" for number in range(3))
     for foreign in ('consent={"ads": 0}', "columns=a,b", 'screen=27"', "flag", f"{name}=x", large):

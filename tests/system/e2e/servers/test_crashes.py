@@ -93,14 +93,14 @@ def test_a_resumed_server_drops_writes_of_disconnected_clients(cluster):
     halted = 1 + cluster.leader() % 3
     body = json.dumps({"name": "late", "command": ["/bin/true"], **NOWHERE})
     text = (
-        "POST /v1/supervisors/default/children HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: "
+        "POST /v1/applications/default/children HTTP/1.1\r\nHost: brood\r\nIdempotency-Key: "
         "late\r\n"
         f"Content-Length: {len(body)}\r\n\r\n{body}"
     )
 
     def answers():
         return re.findall(
-            r'^brood_http_requests_total{method="POST",route="/v1/supervisors/\S*",status="(\w+)"}',
+            r'^brood_http_requests_total{method="POST",route="/v1/applications/\S*",status="(\w+)"}',
             cluster.get("/metrics", server=halted).text,
             re.M,
         )
@@ -152,7 +152,7 @@ def create_late(cluster, server, timeout=30, **headers):
     """Always the same request, with the same key."""
     return cluster.request(
         "POST",
-        "/v1/supervisors/default/children",
+        "/v1/applications/default/children",
         {"name": "late", "command": ["/bin/true"], **NOWHERE},
         server=server,
         timeout=timeout,
@@ -316,7 +316,7 @@ def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluste
     wait_until("w-3 has begun", lambda: cluster.starts("w-3"))
     cluster.api("POST", "/v1/children/w-3/stop?wait=stopped")
     cluster.api(
-        "PUT", "/v1/supervisors/shop", {"name": "shop", "max_children": 7}, status=(200, 201)
+        "PUT", "/v1/applications/shop", {"name": "shop", "max_children": 7}, status=(200, 201)
     )
     writer = Writer(cluster, "write", 100)
     writer.wait_for_writes(100)
@@ -358,7 +358,7 @@ def test_killing_all_servers_briefly_loses_no_write_and_restarts_no_child(cluste
         ):
             assert now[field] == child[field], f"{field} of {name}"
         assert len(cluster.starts(name)) == 1, f"starts of {name}"
-    assert cluster.api("GET", "/v1/supervisors/shop")["max_children"] == 7
+    assert cluster.api("GET", "/v1/applications/shop")["max_children"] == 7
 
 
 @pytest.mark.timeout(180)
@@ -485,7 +485,7 @@ def test_concurrent_creates_of_a_name_start_one_process(cluster):
                 while True:
                     answer = cluster.request(
                         "POST",
-                        "/v1/supervisors/default/children",
+                        "/v1/applications/default/children",
                         spec,
                         server=1 + (client + i) % 3,
                         timeout=30,

@@ -59,7 +59,7 @@ def churn(cluster, prefix, names, previews, nodes):
             wait_until("the children are gone", lambda: not cluster.children(), every=0.2)
     wait_until("the nodes are removed", lambda: names_of(cluster, "nodes") == ["n1"])
     wait_until(
-        "the supervisors are removed", lambda: names_of(cluster, "supervisors") == ["default"]
+        "the applications are removed", lambda: not names_of(cluster, "applications?settings")
     )
 
 
@@ -69,7 +69,7 @@ def shorten_retention(cluster):
 
 
 @pytest.mark.cluster(servers=1, agents=1)
-def test_the_leader_removes_departed_nodes_and_empty_supervisors(cluster):
+def test_the_leader_removes_departed_nodes_and_empty_applications(cluster):
     shorten_retention(cluster)
     churn(cluster, "a", names=0, previews=1, nodes=1)
 

@@ -91,7 +91,7 @@ def test_a_snapshot_says_what_it_holds_and_a_damaged_one_is_refused(cluster):
     cluster.apply([dict(NOWHERE, name="c", count=3)])
     held = save(cluster, "kept")
     file = path_of(cluster, "kept")
-    assert (held["children"], held["nodes"], held["supervisors"]) == (3, 1, 1), "what it holds"
+    assert (held["children"], held["nodes"]) == (3, 1), "what it holds"
     assert held["cluster_id"] == cluster.api("GET", "/v1/cluster")["cluster_id"], "whose it is"
     assert stat.S_IMODE(os.stat(file).st_mode) == 0o600, "who may read it"
     shown = cluster.run("snapshot", "inspect", file)
