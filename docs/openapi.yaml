@@ -4740,7 +4740,7 @@ components:
     Application:
       type: "object"
       description: "The workloads that name one `application`, or one workload that names none. It includes only what the token may read."
-      required: ["name", "removed", "release", "rollback_target", "running", "rollout", "workloads", "more_workloads_after", "jobs", "secrets"]
+      required: ["name", "removed", "release", "rollback_target", "running", "rollout", "workloads", "more_workloads_after", "jobs", "secrets", "strategy", "max_children", "max_restarts", "max_seconds", "on_limit", "create_index", "modify_index", "reason", "plan", "counts", "order"]
       properties:
         name: {"type": "string"}
         removed: {"type": "boolean", "description": "It has no workloads, but its removal can still be rolled back."}
@@ -4773,6 +4773,37 @@ components:
               changed_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its value last changed."}
               sealed_with: {"type": "string", "nullable": true, "description": "The id of its key; null if it is stored unencrypted."}
           description: "Empty in a list."
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one", null], "nullable": true, "description": "This and the next four fields are its settings. They are null for a workload that names no application, which has those of `default`, and for a token that may read only a part of the application."}
+        max_children: {"type": "integer", "format": "int64", "nullable": true}
+        max_restarts: {"type": "integer", "format": "int64", "nullable": true}
+        max_seconds: {"type": "integer", "format": "int64", "nullable": true}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all", null], "nullable": true}
+        create_index: {"type": "integer", "format": "int64", "nullable": true, "description": "The index at which it was created. Null whenever `strategy` is."}
+        modify_index: {"type": "integer", "format": "int64", "nullable": true, "description": "The ETag of its settings. Null whenever `strategy` is."}
+        reason: {"type": "string", "description": "Why it has stopped all its children; cleared when one is started manually."}
+        plan:
+          type: "object"
+          description: "The sibling restart in progress."
+          required: ["step", "reason", "begun_at", "waiting"]
+          properties:
+            step: {"type": "string", "enum": ["stopping", "starting"]}
+            reason: {"type": "string", "description": "Which child exited, and how."}
+            begun_at: {"type": "string", "format": "date-time"}
+            waiting: {"type": "integer", "format": "int64", "description": "Children that are being handled now or are waiting for their turn."}
+          nullable: true
+        counts:
+          type: "object"
+          required: ["specs", "active", "stopped", "failed", "by_state", "by_node"]
+          properties:
+            specs: {"type": "integer", "format": "int64"}
+            active: {"type": "integer", "format": "int64"}
+            stopped: {"type": "integer", "format": "int64"}
+            failed: {"type": "integer", "format": "int64"}
+            by_state: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Number of children per state, omitting zeros."}
+            by_node: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Number of children per node."}
+          nullable: true
+          description: "The numbers of its children. Null in a list, and whenever `strategy` is."
+        order: {"type": "array", "items": {"type": "string"}, "description": "With `one_for_all` and `rest_for_one`: its children in the order in which they are restarted. Empty in a list."}
     ApplicationList:
       type: "object"
       required: ["items", "next_cursor"]
@@ -4868,6 +4899,23 @@ components:
               release: {"$ref": "#/components/schemas/ReleaseLabel"}
         automatic: {"type": "boolean", "description": "A failure has begun this rollback."}
         partial: {"type": "boolean", "description": "It rolled back only some of the workloads."}
+    ApplicationSettings:
+      type: "object"
+      additionalProperties: false
+      properties:
+        name: {"type": "string", "description": "The name of the application."}
+        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
+        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
+        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
+        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, by default 5."}
+        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
+    ApplicationStep:
+      type: "object"
+      description: "What a release does to an application's settings or to the order of its children."
+      required: ["name", "action"]
+      properties:
+        name: {"type": "string"}
+        action: {"type": "string", "enum": ["create", "update", "none"]}
     ApplicationWorkload:
       type: "object"
       description: "A service, or a child that is not a replica, as a part of its application."
@@ -6547,7 +6595,7 @@ components:
         warnings: {"type": "array", "items": {"type": "string"}, "description": "As in PlanStep."}
     Plan:
       type: "object"
-      required: ["rollout", "changed", "plan_id", "cluster_name", "plan", "left_over", "supervisors", "index"]
+      required: ["rollout", "changed", "plan_id", "cluster_name", "plan", "left_over", "applications", "index"]
       properties:
         rollout: {"type": "string", "nullable": true, "description": "null in a dry run. Applying the same manifest again returns the same id.", "example": "shop@9"}
         changed: {"type": "boolean", "description": "Whether there is something to do."}
@@ -6555,7 +6603,7 @@ components:
         cluster_name: {"type": "string", "nullable": true, "description": "The cluster that the plan is for; null if it has no name."}
         plan: {"type": "array", "items": {"$ref": "#/components/schemas/PlanStep"}}
         left_over: {"type": "array", "items": {"type": "string"}, "description": "Without `prune`: the services and children that remain although the manifest omits them."}
-        supervisors: {"type": "array", "items": {"$ref": "#/components/schemas/ApplicationStep"}, "description": "What happens to the restart strategy and limits of each application that the manifests name."}
+        applications: {"type": "array", "items": {"$ref": "#/components/schemas/ApplicationStep"}, "description": "What happens to the restart strategy and limits of each application that the manifests name."}
         index: {"type": "integer", "format": "int64"}
         result: {"$ref": "#/components/schemas/Rollout"}
         urls: {"type": "array", "items": {"$ref": "#/components/schemas/WorkloadUrl"}, "description": "Only with `wait`: where visitors reach the exposed workloads."}
@@ -6605,7 +6653,7 @@ components:
               line: {"type": "integer", "format": "int64"}
           description: "Present if a manifest or spec is invalid: its errors, at most 50, in the order of their lines. `line` counts from 1, and is 0 if the error has no place in the body."
         child: {"$ref": "#/components/schemas/Child"}
-        supervisor: {"$ref": "#/components/schemas/Application"}
+        application: {"$ref": "#/components/schemas/Application"}
         node: {"$ref": "#/components/schemas/Node"}
         name: {"$ref": "#/components/schemas/Name"}
         result: {"$ref": "#/components/schemas/Rollout"}
@@ -7783,23 +7831,6 @@ components:
         on_failure: {"type": "string", "enum": ["rollback", "pause", "continue"], "description": "What follows when a child fails. A first release defaults to `continue`."}
         start_first: {"type": "boolean", "description": "A temporary copy with the new spec, `NAME.next`, serves while a child is replaced. Jobs are exempt."}
         canary: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "description": "Pauses for promotion after this many replicas of each service. Excludes `on_failure: continue`."}
-    ApplicationSettings:
-      type: "object"
-      additionalProperties: false
-      properties:
-        name: {"type": "string", "description": "The name of the application."}
-        strategy: {"type": "string", "enum": ["one_for_one", "one_for_all", "rest_for_one"], "x-default": "one_for_one", "description": "Which children are restarted when one exits: only that child, all children, or that child and the children after it. They stop in reverse order of creation, and start in order."}
-        max_children: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 200000, "nullable": true, "description": "The limit on children."}
-        max_restarts: {"type": "integer", "format": "int64", "minimum": 0, "maximum": 1000, "nullable": true, "description": "The limit on restarts within `max_seconds`."}
-        max_seconds: {"type": "integer", "format": "int64", "minimum": 1, "maximum": 86400, "nullable": true, "description": "The period for `max_restarts`, by default 5."}
-        on_limit: {"type": "string", "enum": ["stop_child", "stop_all"], "x-default": "stop_child", "description": "`stop_child` counts restarts per child and fails that child. `stop_all` adds them up and fails all children."}
-    ApplicationStep:
-      type: "object"
-      description: "What a release does to an application's settings or to the order of its children."
-      required: ["name", "action"]
-      properties:
-        name: {"type": "string"}
-        action: {"type": "string", "enum": ["create", "update", "none"]}
     Sweep:
       type: "object"
       description: "In a request, what an agent has of children that are not assigned to it. In the response, what it should do with that."
