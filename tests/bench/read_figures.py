@@ -27,7 +27,7 @@ PATHS = {
     "group_filtered": "/v1/groups/all?state=failed",
     "names": "/v1/names?limit=1000",
     "resolve": "/v1/resolve?about=fleet",
-    "supervisor": "/v1/applications/fleet",
+    "application": "/v1/applications/fleet",
     "missing_child": "/v1/children/none",
     "snapshot": "/v1/cluster/snapshot",
 }

@@ -42,7 +42,6 @@ START_TEST(a_snapshot_file_round_trips_its_state_and_description)
     ck_assert_uint_eq(contents.description->index, state_index(state));
     ck_assert_uint_eq(contents.description->children, 3);
     ck_assert_uint_eq(contents.description->nodes, 2);
-    ck_assert_uint_eq(contents.description->supervisors, 2);
     ck_assert_uint_eq(contents.description->size_bytes, bytes->len);
     struct state *restored = snapshot_restore(contents.records, contents.size, &error);
     ck_assert_msg(restored != NULL, "%s", error != NULL ? error->message : "");
