@@ -70,6 +70,11 @@ bool check_delete_supervisor(const struct state *state, const Brood__DeleteSuper
                              struct apply_result *result)
 {
     const struct supervisor_slot *slot = state_supervisor_slot(state, command->name);
+    if (slot == NULL && application_lone_workload(state, command->name) != NULL)
+        return fault_set(&result->fault, FAULT_CONFLICT, "/forget",
+                         "'%s' names no application, so it has no settings to forget; remove the "
+                         "workload with purge instead",
+                         command->name);
     if (slot == NULL) {
         return fault_set(&result->fault, FAULT_NOT_FOUND, "", "application '%s' not found",
                          command->name);

@@ -558,7 +558,7 @@ def test_the_proxy_reports_limits_and_failures_without_details(cluster):
         b"429 Too Many Requests\nThe service has reached one of its limits.\n",
     )
     unavailable = b"503 Service Unavailable\n"
-    assert ask("alice.broken") == (503, unavailable + b"The program has failed to start.\n")
+    assert ask("alice--broken") == (503, unavailable + b"The program has failed to start.\n")
     assert cluster.run("stop", "notes").returncode == 0
     assert ask("alice--notes") == (503, unavailable + b"The service is stopped.\n")
 
