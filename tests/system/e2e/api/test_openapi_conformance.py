@@ -464,7 +464,8 @@ def whole_removals(api):
     for operation_id in "stopApplication", "deleteService", "deleteApplication":
         api(operation_id, 409, name="first")
     api("actOnWorkloads", 409, {"verb": "remove", "names": ["first"]})
-    exercise(api, "deleteApplication", 202, name="first", abort_release=True)
+    api("deleteApplication", 409, name="first", forget=True)
+    exercise(api, "deleteApplication", 202, name="first", abort_release=True, forget=False)
     api("actOnWorkloads", 202, {"verb": "remove", "names": ["second"]})
     api("actOnWorkloads", 404, {"verb": "remove", "names": ["second"]})
 
