@@ -38,7 +38,7 @@ ROW(CHILD_INCIDENT, WARNING, CHILD,
     "brood logs {}")
 
 /* Workloads. */
-ROW(SUPERVISOR_FAILED, ERROR, APPLICATION, "An application has stopped its children",
+ROW(APPLICATION_FAILED, ERROR, APPLICATION, "An application has stopped its children",
     "fix the cause, then start the application's children")
 ROW(WORKERS_DOWN, ERROR, SERVICE, "Every key of an on-demand service has failed",
     "fix the cause; the next request for a key tries again")

@@ -1,11 +1,15 @@
-/* applications.c — reads of /v1/applications: the list, one application, and its releases. */
+/* applications.c — /v1/applications: the list, one application, its settings, and its releases. */
 #include "http/api/children.h"
 #include "http/api/handlers.h"
+#include "http/api/waiting.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/handling/list.h"
+#include "http/handling/request_write.h"
 #include "lib/base/message.h"
+#include "lib/model/json/json.h"
+#include "lib/model/spec/spec.h"
 #include "raft_fsm/views/application_views.h"
 
 #include <string.h>
@@ -27,7 +31,7 @@ bool applications_interest(struct request *request, struct waiter_interest *inte
 
 struct filter {
     const char *application; /* or NULL */
-    bool with_jobs, with_removed;
+    bool with_jobs, with_removed, only_settings;
 };
 
 /* Returns false after responding with a problem. */
@@ -36,8 +40,15 @@ static bool read_filter(struct request *request, struct filter *filter)
     *filter = (struct filter){.application = request_parameter(request, "application"),
                               .with_jobs = true};
     if (!request_flag(request, "removed", &filter->with_removed)) return false;
+    if (!request_flag(request, "settings", &filter->only_settings)) return false;
     if (request_parameter(request, "jobs") == NULL) return true;
     return request_flag(request, "jobs", &filter->with_jobs);
+}
+
+/* One that a manifest has named lingers after its last workload, and would only be in the way. */
+static bool is_put_explicitly(const struct application_view *view)
+{
+    return view->is_supervisor && view->settings != NULL && !view->settings->by_manifest;
 }
 
 /* Returns NULL if the application is not listed. */
@@ -45,10 +56,13 @@ static Brood__Application *describe_listed(const struct application_view *view,
                                            const struct filter *filter)
 {
     if (filter->application != NULL && strcmp(filter->application, view->name) != 0) return NULL;
+    if (filter->only_settings)
+        return view->is_supervisor && view->settings != NULL ? application_describe_settings(view)
+                                                             : NULL;
     message_autofree Brood__Application *shown =
         application_describe(view, &(struct application_query){0});
-    if (shown->n_workloads == 0)
-        return shown->removed && filter->with_removed ? g_steal_pointer(&shown) : NULL;
+    if (shown->removed) return filter->with_removed ? g_steal_pointer(&shown) : NULL;
+    if (shown->n_workloads == 0) return is_put_explicitly(view) ? g_steal_pointer(&shown) : NULL;
     bool is_job = !view->is_supervisor && strcmp(shown->workloads[0]->kind, "job") == 0;
     return is_job && !filter->with_jobs ? NULL : g_steal_pointer(&shown);
 }
@@ -62,7 +76,8 @@ static bool list_next(struct request *request)
     struct application_view view;
     message_autofree Brood__Application *shown = NULL;
     const struct state *state = request_read_lock_again(request);
-    g_autofree char *name = g_strdup(application_candidate_after(state, list->after));
+    g_autofree char *name =
+        g_strdup(application_candidate_after(state, list->after, filter.only_settings));
     if (name != NULL && application_view_init(&view, state, request->caller.rules, name))
         shown = describe_listed(&view, &filter);
     request_read_unlock(request);
@@ -102,7 +117,88 @@ void applications_get(struct request *request)
     if (!lock_application(request, &view)) return;
     message_autofree Brood__Application *shown = application_describe(&view, &query);
     request_read_unlock(request);
+    request->response.etag = shown->modify_index;
+    request->response.outruns_etag = true; /* which covers only the settings */
     response_message(request, MHD_HTTP_OK, &shown->base);
+}
+
+static void put_done(struct request *request, struct apply_result *result)
+{
+    if (request->dry_run) {
+        response_put_action(request, MHD_HTTP_OK, result);
+        return;
+    }
+    message_autofree Brood__Application *shown = application_describe_written(
+        request_read_lock(request), request->caller.rules, result->supervisor);
+    request_read_unlock(request);
+    request->response.etag = shown->modify_index;
+    request->response.shown_index = result->index;
+    response_message(request, result->created ? MHD_HTTP_CREATED : MHD_HTTP_OK, &shown->base);
+}
+
+struct settings_reading {
+    const char *name; /* in the path */
+    Brood__ApplicationSettings **spec;
+};
+
+static bool read_settings(const cJSON *body, void *data, struct fault *fault)
+{
+    const struct settings_reading *reading = data;
+    message_free(*reading->spec);
+    Brood__ApplicationSettings *spec = *reading->spec =
+        (void *)json_decode(&brood__application_settings__descriptor, body, "", fault);
+    if (spec == NULL) return false;
+    if (spec->name == NULL) spec->name = g_strdup(reading->name);
+    if (strcmp(spec->name, reading->name) == 0) return supervisor_check(spec, "", fault);
+    return fault_set(fault, FAULT_INVALID, "/name",
+                     "the name in the body must match '%s' in the path", reading->name);
+}
+
+void applications_put(struct request *request)
+{
+    Brood__PutSupervisor put = BROOD__PUT_SUPERVISOR__INIT;
+    struct settings_reading reading = {request->arguments[0], &put.spec};
+
+    if (!request_condition(request, &put.condition)) return;
+    if (request_read_spec(request, &brood__application_settings__descriptor, read_settings,
+                          &reading))
+        request_write(request, COMMAND(PUT_SUPERVISOR, .put_supervisor = &put), put_done);
+    message_free(put.spec);
+}
+
+static void delete_done(struct request *request, struct apply_result *result)
+{
+    Brood__WorkloadsResponse response = BROOD__WORKLOADS_RESPONSE__INIT;
+    g_autoptr(GPtrArray) steps = g_ptr_array_new();
+    message_autofree Brood__JsonValue *plan = render_plan(steps);
+    response.plan = plan;
+    request->response.shown_index = result->index;
+    if (!wait_begin(request, result, MHD_HTTP_OK, &response.base))
+        response_message(request, request->dry_run ? MHD_HTTP_OK : MHD_HTTP_ACCEPTED,
+                         &response.base);
+}
+
+/* Removes the workloads in a release, which can be rolled back. The application itself is deleted
+ * only with `forget`, or if no workload and no way back is lost with it. */
+void applications_delete(struct request *request)
+{
+    Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
+    bool forget = false, force = false;
+    if (!request_flag(request, "forget", &forget)) return;
+    if (!request_flag(request, "force", &force)) return;
+    command.name = (char *)request->arguments[0];
+    bool is_unused = application_is_unused(request_read_lock(request), command.name);
+    request_read_unlock(request);
+    if (!forget && !is_unused) {
+        workloads_act_on_application(request);
+        return;
+    }
+    if (!request_check_empty(request)) return;
+    if (!request_condition(request, &command.condition)) return;
+    command.has_force = command.force = force;
+    command.has_if_unused = command.if_unused = !forget;
+    request->goal = GOAL_SUPERVISOR_REMOVED;
+    request_write(request, COMMAND(DELETE_SUPERVISOR, .delete_supervisor = &command), delete_done);
 }
 
 void releases_list(struct request *request)
