@@ -21,7 +21,7 @@ import pytest
 
 from tests.lib.harness import ROOT, free_port, remark, run, wait_until
 from tests.lib.isolation import run_isolated
-from tests.system.operating import stand_ins
+from tests.system.operating import stand_ins, transcripts
 from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
 
 # The pages run real programs with brood's default timeouts. The clusters of test_product.py have a
@@ -228,6 +228,12 @@ def try_after_quickstart(page, machines, environment, start=QUICKSTART):
     return f"{len(blocks(page, 'sh'))} blocks of commands, {time.monotonic() - begun:.1f} s"
 
 
+def try_guides_to_keys(_, machines, environment):
+    pages = [(ROOT / page).read_text("utf-8") for page in transcripts.GUIDES_TO_KEYS]
+    machines["desk"].shell(f"{QUICKSTART}set -x\n{transcripts.script_of(pages)}", environment)
+    return f"{len(pages)} guides"
+
+
 def expect_cluster(machine, environment, voters, nodes):
     """Waits for these members, and for three running replicas."""
 
@@ -345,6 +351,7 @@ PAGES = {
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
     "docs/tutorials/web-workers.md": try_after_quickstart,
+    "docs/guides/on-demand.md": try_guides_to_keys,
     "README.md#a-cluster-of-three-machines": try_three_machines,
     "docs/tutorials/production.md": try_production,
     "docs/guides/operating.md": try_operating,
@@ -356,6 +363,7 @@ MARKS = {
     "README.md#after-init": (),
     "README.md#a-cluster-of-three-machines": pytest.mark.basic,
     "docs/tutorials/web-workers.md": pytest.mark.needs("fossil"),
+    "docs/guides/on-demand.md": pytest.mark.needs("jq", "zstd"),
     "docs/tutorials/production.md": pytest.mark.needs("caddy", "gunicorn", "pg_virtualenv"),
 }
 
