@@ -20,7 +20,9 @@ def steps(block):
 
 def check(command, shown):
     """A reader takes the id of a restore from the output of the command that made it."""
-    command = re.sub(r"--undo \d+", r"--undo $(grep -oP -- '--undo \\K\\d+' printed | tail -n 1)", command)
+    command = re.sub(
+        r"--undo \d+", r"--undo $(grep -oP -- '--undo \\K\\d+' printed | tail -n 1)", command
+    )
     if ".localhost:4703" in command:
         return f'[ "$({command} -fsS)" = {shlex.quote(shown.strip())} ]\n'
     return f"{{ {command}; }} 2>&1 | tee -a printed\n"
