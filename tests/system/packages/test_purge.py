@@ -50,6 +50,18 @@ def test_a_purge_deletes_the_identity_and_keeps_all_data(own_mounts, directory):
     assert files(lib) == data | {f"{server.name}/open-1"}
 
 
+def test_a_purge_knows_all_files_of_a_real_agent(own_mounts, network, options, directory):
+    cluster = ManagedCluster(options, directory, free_port(), servers=1, agents=1)
+    with cluster.started_and_checked():
+        cluster.run("run", "hello", "--", "sleep", "infinity")
+        agent = pathlib.Path(directory, "lib/brood-agent")
+        for entry in (cluster.home(1) / "agent").iterdir():
+            create(agent, entry.name)
+    assert {"tls", "users"} <= files(agent)
+    postrm(directory, "purge")
+    assert files(agent) == {"data"}
+
+
 @pytest.mark.parametrize(
     "target",
     ["brood", "brood/tls", "brood-agent", "brood-agent/data/db", "brood-agent/logs/a b/c"],
