@@ -240,6 +240,27 @@ def expect_cluster(machine, environment, voters, nodes):
     wait_until("the cluster is as the page says", is_complete, PATIENCE_S, 0.2)
 
 
+def try_session(page, machines, environment):
+    """Each command after "$ " must print what the page shows, apart from numbers. A script is
+    faster than a reader, so a command that only reads is repeated until it does."""
+    desk = machines["desk"]
+    desk.shell(f"{QUICKSTART}trap - EXIT", environment)
+    session = "".join(blocks(page, "console"))
+    steps = re.findall(r"^\$ (.*\n(?:    .*\n)*)((?:[^$].*\n)*)", session, re.M)
+
+    def prints(command, shown):
+        printed = desk.shell(command, environment)
+        assert re.sub(r"\d+", "0", printed) == re.sub(r"\d+", "0", shown), command + printed
+        return True
+
+    for command, shown in steps:
+        if re.search(r"kill|apply| -[XTd] |--json", command):
+            prints(command, shown)
+        else:
+            wait_until(command, lambda step=(command, shown): prints(*step))
+    return f"{len(steps)} commands"
+
+
 def try_three_machines(page, machines, environment):
     """The lines "MACHINE# COMMAND". The user pastes the token when `brood join` asks for it."""
     setup, use = (block.splitlines() for block in blocks(page, "console"))
@@ -342,6 +363,7 @@ AFTER_INIT = [
 PAGES = {
     **dict.fromkeys(AFTER_INIT, try_after_init),
     "examples/examples.json#after-init": try_other_examples,
+    "docs/guides/http-api.md": try_session,
     "docs/tutorials/getting-started.md": try_after_quickstart,
     "docs/tutorials/workers.md": try_after_quickstart,
     "docs/tutorials/web-workers.md": try_after_quickstart,
