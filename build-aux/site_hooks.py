@@ -5,6 +5,7 @@ contains README.md, docs/, and every file to which they link. A warning fails th
 """
 
 import html.parser
+import json
 import logging
 import os
 import pathlib
@@ -17,6 +18,21 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 INDEX = "docs/README.md"
 LINK = re.compile(r"\]\((?!\w+:)([^)#]+)")
 LIST_ITEM = re.compile(r"( *)(-|\d+\.) ")
+# Factors for the scores of the search, by a page's directory. Whoever searches mostly wants to do
+# something, and only rarely asks for the reasons of the design. Other pages have the factor 1.
+BOOSTS = {
+    "docs/guides": 3,
+    "docs/design": 0.1,
+    "docs/internals": 0.1,
+    "tests": 0.1,
+}
+# The search of Material before 8.3, which Debian 12 has, does not pass `boost` on to lunr.
+USE_BOOST = """
+{
+  const add = lunr.Builder.prototype.add;
+  lunr.Builder.prototype.add = function (doc) { add.call(this, doc, {boost: doc.boost}); };
+}
+"""
 log = logging.getLogger("mkdocs.brood")
 
 
@@ -26,13 +42,20 @@ def links(page, text):
     return [os.path.normpath(os.path.join(directory, link)) for link in LINK.findall(text)]
 
 
+def navigation(text, level):
+    """The pages of a part of the index, followed by its sections, whose headings have `level`."""
+    own, *sections = text.split(f"\n{'#' * level} ")
+    entries = [path for path in links(INDEX, own) if path.endswith(".md")]
+    for section in sections:
+        title, _, body = section.partition("\n")
+        entries.append({title: navigation(body, level + 1)})
+    return entries
+
+
 def on_config(config):
     """Each section of the index becomes a section of the navigation."""
-    config["nav"] = [{"Home": "README.md"}, {"Contents": INDEX}]
-    for section in (ROOT / INDEX).read_text("utf-8").split("\n## ")[1:]:
-        title, _, text = section.partition("\n")
-        pages = [path for path in links(INDEX, text) if path.endswith(".md")]
-        config["nav"].append({title: pages})
+    sections = navigation((ROOT / INDEX).read_text("utf-8"), 2)
+    config["nav"] = [{"Home": "README.md"}, {"Contents": INDEX}, *sections]
 
 
 def site_file(path, config):
@@ -100,9 +123,18 @@ class Page(html.parser.HTMLParser):
         self.links.update(value for name, value in attrs if name in ("href", "src") and value)
 
 
-def on_post_build(config):
+def rank_search_results(site):
+    path = site / "search/search_index.json"
+    index = json.loads(path.read_text("utf-8"))
+    for section in index["docs"]:
+        section["boost"] = BOOSTS.get(os.path.dirname(section["location"]), 1)
+    path.write_text(json.dumps(index), "utf-8")
+    for worker in site.glob("assets/javascripts/workers/search.*.js"):
+        worker.write_text(worker.read_text("utf-8") + USE_BOOST, "utf-8")
+
+
+def check_links(site):
     """MkDocs 1.4 checks neither the anchors of links, nor links to directories."""
-    site = pathlib.Path(config["site_dir"]).resolve()
     pages = {path: Page(path) for path in site.rglob("*.html") if path.name != "404.html"}
     for path, page in pages.items():
         for link in map(urllib.parse.urlsplit, page.links):
@@ -111,3 +143,9 @@ def on_post_build(config):
             target = pathlib.Path(os.path.normpath(path.parent / link.path)) if link.path else path
             if not target.exists() or (target in pages and link.fragment not in pages[target].ids):
                 log.warning("%s has a dead link: %s", path.relative_to(site), link.geturl())
+
+
+def on_post_build(config):
+    site = pathlib.Path(config["site_dir"]).resolve()
+    rank_search_results(site)
+    check_links(site)

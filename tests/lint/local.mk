@@ -1,5 +1,5 @@
 # tests/lint: checks that read the source or the objects. test_lint.py runs them.
-EXTRA_DIST += $(wildcard $(srcdir)/tests/lint/check_*) tests/lint/pure_symbols
+EXTRA_DIST += $(wildcard $(srcdir)/tests/lint/check_*) tests/lint/pure_symbols tests/lint/search_site.mjs
 
 # `make analyze` runs clang-tidy with .clang-tidy on each C file of the product, and `make analyze ANALYZE="FILE..."` on some.
 # Releases of clang-tidy differ in what they find, so it is always the same one.

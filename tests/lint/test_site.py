@@ -2,6 +2,7 @@
 
 import json
 import pathlib
+import re
 import shutil
 import subprocess
 
@@ -12,11 +13,56 @@ from tests.lib.harness import ROOT
 pytestmark = pytest.mark.background
 
 
-@pytest.mark.needs("mkdocs")
-def test_the_site_is_built_with_a_search_index(directory):
+# What a reader types, the guide that answers it, and a word of the answering section's heading.
+QUESTIONS = {
+    "custom domain": ("proxy", "domain"),
+    "environment variable": ("programs", "variable"),
+    "memory limit": ("programs", "memory"),
+    "503": ("troubleshooting", "503"),
+    "idle timeout": ("on-demand", "idle"),
+    "upload my code": ("programs", "upload"),
+    "delete a key": ("on-demand", "delete"),
+    "restore yesterday": ("versions", "yesterday"),
+    "copy a file": ("files", "copy"),
+    "python print logs": ("output", "python|logs"),
+    "troubleshooting": ("troubleshooting", "troubleshooting"),
+    "uninstall": ("uninstalling", "uninstall"),
+}
+
+
+def build_site(directory):
     site = pathlib.Path(directory, "site")
     command = ["mkdocs", "build", "--config-file", ROOT / "mkdocs.yml", "--site-dir", site]
     subprocess.run(["env", "PYTHONDONTWRITEBYTECODE=1", *command], check=True)
+    return site
+
+
+def search(site, questions):
+    """For each question, the best section of each page that is found, in the order shown."""
+    command = ["node", ROOT / "tests/lint/search_site.mjs", site, *questions]
+    return json.loads(subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout)
+
+
+@pytest.mark.needs("mkdocs", "node")
+def test_the_search_answers_common_questions_with_guides(directory):
+    found = search(build_site(directory), [*QUESTIONS, "lease"])
+    unanswered = {
+        question: found[question][:3]
+        for question, (guide, word) in QUESTIONS.items()
+        if not any(
+            result["page"] == f"docs/guides/{guide}.html" and re.search(word, result["title"], re.I)
+            for result in found[question][:3]
+        )
+    }
+    assert unanswered == {}
+    # A design page has this word in its title, which would win without the boosts.
+    kinds = [result["page"].split("/")[1] for result in found["lease"] if "/" in result["page"]]
+    assert kinds.index("guides") < kinds.index("reference") < kinds.index("design")
+
+
+@pytest.mark.needs("mkdocs")
+def test_the_site_is_built_with_a_search_index(directory):
+    site = build_site(directory)
     index = json.loads((site / "search/search_index.json").read_text("utf-8"))
     assert "docs/guides/files.html#durable-responses" in {
         page["location"] for page in index["docs"]
