@@ -788,12 +788,16 @@ paths:
           schema: {"type": "string"}
         - name: state
           in: query
-          description: "Only children in this state. `asleep` needs `service`."
+          description: "Only children in this state. `asleep` needs `service` or `prefix`."
           schema: {"type": "string", "enum": ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled", "asleep"]}
         - name: prefix
           in: query
-          description: "Only children whose name has this prefix"
+          description: "Only children whose name has this prefix. Like `service`, it includes sleeping keys, unless it is combined with `application`, `group`, `node` or `about`"
           schema: {"type": "string"}
+        - name: keyless
+          in: query
+          description: "Omit the keys of on-demand services"
+          schema: {"type": "boolean"}
         - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
@@ -811,7 +815,7 @@ paths:
       operationId: searchChildren
       tags: ["children"]
       summary: "Search, count and sort the children"
-      description: "Returns one range of the result, as a table shows it. Sleeping workers are omitted. Each request examines all children, so use `GET /v1/children` to read a whole list."
+      description: "Returns one range of the result, as a table shows it. Sleeping keys are included only with `names`, or with `q`, whose words must then occur in their name or application. Each request examines all children, so use `GET /v1/children` to read a whole list."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -975,7 +979,7 @@ paths:
       operationId: moveChild
       tags: ["children"]
       summary: "Move a child: stop it, then start it elsewhere"
-      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its current node cancels the pending move. A replica of a per-node service cannot be moved (409). A child that is bound to its data can be moved only with `rebind`."
+      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its current node cancels the pending move. A replica of a per-node service cannot be moved (409). A child that is bound to its data can be moved only with `rebind`. A sleeping key is woken first, except for a rebind."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1014,6 +1018,7 @@ paths:
       operationId: signalChild
       tags: ["children"]
       summary: "Send a signal to a child’s main process"
+      description: "A sleeping key is woken first."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1046,7 +1051,7 @@ paths:
       operationId: reloadChild
       tags: ["children"]
       summary: "Reload a child’s configuration"
-      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/reference/daemons.md)."
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/reference/daemons.md). A sleeping key is woken first."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1568,7 +1573,7 @@ paths:
       operationId: execCommand
       tags: ["children"]
       summary: "Run a command inside a running child"
-      description: "Upgrades the connection to a WebSocket with the subprotocol `v5.channel.k8s.io`. The first byte of each message is its channel, and at most 1 MiB follows. The client sends standard input on channel 0, a terminal size such as `{\"Width\":80,\"Height\":24}` on 4, and the two bytes 255, 0 to end the input. It receives standard output on 1, standard error on 2, and finally a JSON object on 3. Its `status` is `Success` or `Failure`. A failure has an exit code in `details.causes[0].message`, an explanation in `message`, or both. Without that object, the result is unknown. Closing the connection ends the command. The request has an effect, so do not repeat it automatically."
+      description: "Upgrades the connection to a WebSocket with the subprotocol `v5.channel.k8s.io`. The first byte of each message is its channel, and at most 1 MiB follows. The client sends standard input on channel 0, a terminal size such as `{\"Width\":80,\"Height\":24}` on 4, and the two bytes 255, 0 to end the input. It receives standard output on 1, standard error on 2, and finally a JSON object on 3. Its `status` is `Success` or `Failure`. A failure has an exit code in `details.causes[0].message`, an explanation in `message`, or both. Without that object, the result is unknown. Closing the connection ends the command. The request has an effect, so do not repeat it automatically. A sleeping key is woken first, and stays awake until the command ends."
       x-try-query: "command=true&dry_run=true"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or a service to use one of its replicas", "schema": {"type": "string"}, "example": "web"}
@@ -2038,8 +2043,9 @@ paths:
       operationId: listWorkers
       tags: ["services"]
       summary: "List the keys of an on-demand service"
-      description: "Includes sleeping workers, and wakes none."
+      description: "Includes sleeping keys, and wakes none."
       parameters:
+        - {"name": "q", "in": "query", "description": "Only keys that contain this text. The case of ASCII letters is ignored. One request examines at most 200,000 keys, so a page may be short or empty and still have a `next_cursor`", "schema": {"type": "string"}}
         - {"name": "removed", "in": "query", "description": "If the service has been removed, list the keys that are kept", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"$ref": "#/components/parameters/limit"}
@@ -4697,7 +4703,7 @@ components:
   schemas:
     SearchResult:
       type: "object"
-      required: ["items", "matches", "children", "expected", "running", "by_state"]
+      required: ["items", "matches", "children", "expected", "running", "by_state", "omits_sleeping_keys"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/ListedChild"}}
         matches: {"type": "integer", "format": "int64", "description": "Children that pass all filters."}
@@ -4705,6 +4711,7 @@ components:
         expected: {"type": "integer", "format": "int64", "description": "Those of `children` that should be running."}
         running: {"type": "integer", "format": "int64", "description": "Those of `children` that are running."}
         by_state: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Children that pass all filters other than `state`."}
+        omits_sleeping_keys: {"type": "boolean", "description": "More keys may match `q`: the search ends once it has found 1,000 sleeping keys, or has examined a million."}
     GroupMembers:
       type: object
       required: ["name", "members", "next_cursor"]

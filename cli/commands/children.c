@@ -41,6 +41,7 @@ static const struct cli_option action_options[] = {
 #define PURGE_LEAVES                                                                               \
     "note: backups keep what they have, and the servers' logs keep stored states until they are "  \
     "compacted"
+#define WAKE_WAIT_MS 25000
 #define ABORT_HELP "Proceed even if this aborts an unfinished release, restart or reload"
 
 /* What differs between start, stop, restart, move, rm and reload. */
@@ -96,6 +97,12 @@ static void show_key_fate(const char *name, const struct api_response *response)
                time_text(kept->expires_at).text, kept->advice);
 }
 
+/* How much longer than usual a request for the child may take, because it may wake a key. */
+static uint64_t wake_wait_ms(const char *name)
+{
+    return resource_is_worker(name) ? WAKE_WAIT_MS : 0;
+}
+
 /* Sends the request for a replica, a worker, or a single child. */
 static int send_action(struct api *api, struct pending *pending, const struct action *action,
                        const char *body)
@@ -111,8 +118,10 @@ static int send_action(struct api *api, struct pending *pending, const struct ac
     else path = confirmed_path(child, removes || action->goal == GOAL_STOPPED);
     if (exit_code != EXIT_DONE) return exit_code;
     g_autofree char *whole = g_strconcat(path, options.purge ? "?purge" : NULL, NULL);
-    struct api_request request = {
-        .method = removes ? "DELETE" : "POST", .path = whole, .body = body};
+    struct api_request request = {.method = removes ? "DELETE" : "POST",
+                                  .path = whole,
+                                  .body = body,
+                                  .wait_ms = wake_wait_ms(name)};
     if (!api_send(api, &request, &pending->response)) return api_fail(&pending->response);
     if (removes && output_is_for_people()) show_key_fate(name, &pending->response);
     return EXIT_DONE;
@@ -653,8 +662,10 @@ static int run_signal(const struct invocation *call)
         is_sent = send_to_workloads(call->api, "signal", body, &response);
     } else {
         g_autofree char *text = cJSON_PrintUnformatted(body);
-        is_sent =
-            api_call(call->api, "POST", "/v1/children/{}/signal", resource.name, text, &response);
+        g_autofree char *path = api_path("/v1/children/", resource.name, "/signal");
+        struct api_request request = {
+            .method = "POST", .path = path, .body = text, .wait_ms = wake_wait_ms(resource.name)};
+        is_sent = api_send(call->api, &request, &response);
     }
     if (!is_sent) return api_fail(&response);
     g_autofree char *outcome = g_strconcat(signal, " sent", NULL);

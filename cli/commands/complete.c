@@ -55,7 +55,7 @@ static const struct name_list {
     const ProtobufCMessageDescriptor *type;
 } name_lists[] = {
     {"NAME", "/v1/services", &brood__service__descriptor},
-    {"NAME", "/v1/children?prefix=", &brood__child__descriptor},
+    {"NAME", "/v1/children?keyless&prefix=", &brood__child__descriptor},
     {"SERVICE", "/v1/services", &brood__service__descriptor},
     {"NODE", "/v1/nodes", &brood__node__descriptor},
     {"MACHINE", "/v1/machines", &brood__cluster_machine__descriptor},

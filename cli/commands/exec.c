@@ -13,7 +13,8 @@
 #include <unistd.h>
 
 #define CONNECT_MS 10000
-#define RESPONSE_MS 45000 /* longer than the server waits for the leader and the agent */
+#define RESPONSE_MS 70000 /* longer than the server waits for the leader, a worker and the agent   \
+                           */
 #define INPUT_BYTES (64 * 1024)
 #define EXIT_SIGNALLED 128
 
@@ -283,6 +284,7 @@ const struct command exec_command = {
     .description =
         "Runs a command on a child's node, with the child's user, environment, secrets,\n"
         "directories and sandbox. If NAME is a service, one of its replicas is used.\n"
+        "A sleeping key is woken, and stays awake while the command runs.\n"
         "Standard input is passed on, and brood exits with the command's exit code.\n\n"
         "  brood exec web -- bash\n"
         "  brood exec db -- psql shop <repair.sql\n\n"

@@ -193,9 +193,16 @@ struct pass {
     size_t children;
 };
 
-static void pass_init(struct pass *pass, struct api *api)
+/* Whether the list is that of the whole cluster or of a whole application. */
+static bool is_overview(void)
 {
     g_autofree char *path = list_path(false);
+    if (options.meta != NULL) return false;
+    return strchr(path, options.application != NULL ? '&' : '=') == NULL;
+}
+
+static void pass_init(struct pass *pass, struct api *api)
+{
     *pass = (struct pass){.text = g_string_new(NULL),
                           .checksum = g_checksum_new(G_CHECKSUM_SHA256),
                           .services = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
@@ -203,7 +210,7 @@ static void pass_init(struct pass *pass, struct api *api)
                                     .query = {.node = options.node,
                                               .service = options.service,
                                               .about = options.about}},
-                          .folds_workers = strchr(path, '=') == NULL && options.meta == NULL};
+                          .folds_workers = is_overview()};
     if (global_options.output == OUTPUT_WIDE) pass->table = table_new(wide_headings);
     if (global_options.output == OUTPUT_TABLE) pass->table = table_new(child_columns.headings);
 }
@@ -317,7 +324,9 @@ static int print_table(struct api *api, struct pass *pass)
     bool wide = global_options.output == OUTPUT_WIDE;
     g_autoptr(GPtrArray) services = g_ptr_array_new_with_free_func(message_free);
     if (pass->folds_workers) {
-        const char *path = wide ? "/v1/services?specs" : "/v1/services";
+        const struct api_filter filters[] = {
+            {"application", options.application}, {"specs", wide ? "true" : NULL}, {0}};
+        g_autofree char *path = api_list_path("/v1/services", filters);
         const struct pages_query query = {.path = path, .type = &brood__service__descriptor};
         g_auto(api_response) response = {0};
         if (pages_each(api, &query, keep_on_demand, services, &response) == 0)
@@ -346,7 +355,7 @@ static int print_rest(struct api *api, struct pass *pass)
 }
 
 /* Returns the name of the on-demand service that `text` means, for g_free; or NULL. An error is
- * left to the request for the list. */
+ * left to the request for the list. If `text` means an application, it becomes that filter. */
 static char *find_on_demand(struct api *api, const char *text, bool *is_removed)
 {
     g_auto(api_response) response = {0};
@@ -356,7 +365,12 @@ static char *find_on_demand(struct api *api, const char *text, bool *is_removed)
         *is_removed = api_read(api, "/v1/services/{}/keys?removed&limit=1", text, &response);
         return *is_removed ? g_strdup(text) : NULL;
     }
-    if (meaning == NULL || meaning->kind != BROOD__SELECTION__KIND__SERVICE) return NULL;
+    if (meaning == NULL) return NULL;
+    if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION && options.application == NULL) {
+        options.application = g_strdup(meaning->name);
+        options.about = NULL;
+    }
+    if (meaning->kind != BROOD__SELECTION__KIND__SERVICE) return NULL;
     message_autofree Brood__Service *service =
         api_fetch(api, "/v1/services/{}", meaning->name, &brood__service__descriptor, &response);
     return service != NULL && service->on_demand ? g_strdup(service->name) : NULL;

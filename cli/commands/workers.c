@@ -1,6 +1,7 @@
 #include "cli/commands/workers.h"
 #include "cli/command.h"
 #include "cli/output/show.h"
+#include "cli/output/usage_text.h"
 #include "cli/pages.h"
 #include "cli/resource.h"
 #include "lib/model/manifest/replica.h"
@@ -43,7 +44,7 @@ static void add_worker_row(struct table *table, const void *item)
     table_add(table, worker->name);
     cell_state(table, worker->asleep ? "asleep" : ENUM_TEXT(worker, state));
     table_add(table, worker->node);
-    cell_number(table, worker->state_bytes);
+    cell_bytes(table, worker->has_data_bytes, worker->data_bytes);
     cell_age(table, worker->slept_at);
     cell_pairs(table, worker->parameters, worker->n_parameters);
     table_add(table, worker->reason);
@@ -51,7 +52,7 @@ static void add_worker_row(struct table *table, const void *item)
 
 static const struct columns columns = {
     .type = &brood__worker__descriptor,
-    .headings = {"NAME", "STATE", "NODE", "STORED-BYTES", "ASLEEP-FOR", "PARAMETERS", "REASON"},
+    .headings = {"NAME", "STATE", "NODE", "DATA", "ASLEEP-FOR", "PARAMETERS", "REASON"},
     .add_row = add_worker_row,
 };
 

@@ -416,7 +416,8 @@ static void show_key(const Brood__Worker *worker)
 {
     text_field("asleep since", time_text(worker->slept_at).text);
     if (worker->asleep) text_field("last node", worker->node);
-    show_field("stored", "%" PRIu64 " bytes", worker->state_bytes);
+    g_autofree char *size = usage_bytes_text(true, worker->data_bytes);
+    if (worker->has_data_bytes) text_field("data size", size);
     text_field("alarm", time_text(worker->alarm_at).text);
 }
 
@@ -527,9 +528,10 @@ void show_service(const Brood__Service *service)
         g_autofree char *detail = advice_describe_mixed_service(service);
         show_field("problem", "%s; for advice, run 'brood status %s'", detail, service->name);
     }
+    g_autofree char *size = usage_bytes_text(true, service->data_bytes);
     if (service->on_demand)
-        show_field("workers", "%u awake, %u asleep, %" PRIu64 " bytes of state", service->replicas,
-                   service->sleeping, service->state_bytes);
+        show_field("workers", "%u awake, %u asleep, %s of saved data", service->replicas,
+                   service->sleeping, size);
     else
         show_field("replicas", "%u of %u are ready%s", service->ready, service->count,
                    service->per_node ? ", one per node" : "");

@@ -4,11 +4,14 @@
 #include "http/api/handlers.h"
 #include "http/api/name_filter.h"
 #include "http/api/waiting.h"
+#include "http/auth/auth.h"
 #include "http/core/render.h"
 #include "http/core/request_input.h"
 #include "http/core/response.h"
+#include "http/core/thread_state.h"
 #include "http/handling/list.h"
 #include "http/handling/request_write.h"
+#include "http/handling/wait_parameters.h"
 #include "lib/base/message.h"
 #include "lib/base/time_zone.h"
 #include "lib/model/json/json.h"
@@ -133,15 +136,39 @@ bool children_check_application(struct request *request)
  * searches through them. */
 static bool selects_all_sleepers(const struct waiter_interest *filter)
 {
-    return filter->service != NULL && filter->node == NULL && filter->application == NULL &&
-           filter->group == NULL &&
+    bool has_prefix = filter->prefix != NULL && filter->prefix[0] != '\0';
+    return (filter->service != NULL || has_prefix) && filter->node == NULL &&
+           filter->application == NULL && filter->group == NULL &&
            (filter->state < 0 || filter->state == BROOD__CHILD_STATE__STOPPED);
 }
 
-/* References to the next SLICES_STEP_RECORDS children of the service (NULL: of the cluster). */
-static GPtrArray *read_batch(const struct state *state, const struct request *request,
-                             const char *service, const char *after, bool with_sleepers)
+/* The names of the readable services whose keys may have the prefix. They are borrowed. */
+static GPtrArray *find_services_with_keys(const struct state *state, const struct request *request,
+                                          const char *prefix)
 {
+    GPtrArray *names = g_ptr_array_new();
+    g_autofree char *only = key_name_service(prefix);
+    EACH_SERVICE (service, state, NULL) {
+        if (service->wanted->count != COUNT_ON_DEMAND) continue;
+        bool may_match = only != NULL ? strcmp(service->name, only) == 0
+                                      : g_str_has_prefix(service->name, prefix);
+        if (may_match &&
+            access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL))
+            g_ptr_array_add(names, (char *)service->name);
+    }
+    return names;
+}
+
+/* References to the next SLICES_STEP_RECORDS children that may pass the filter. */
+static GPtrArray *read_batch(const struct state *state, const struct request *request,
+                             const struct waiter_interest *filter, const char *after,
+                             bool with_sleepers)
+{
+    const char *service = filter->service;
+    if (with_sleepers && service == NULL) {
+        g_autoptr(GPtrArray) services = find_services_with_keys(state, request, filter->prefix);
+        return state_children_page(state, services, after, SLICES_STEP_RECORDS);
+    }
     if (with_sleepers &&
         access_name(state, request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL))
         return state_service_page(state, service, after, SLICES_STEP_RECORDS);
@@ -163,7 +190,7 @@ static GPtrArray *read_batch(const struct state *state, const struct request *re
 struct listing {
     struct list list; /* first, for list_respond_data */
     struct waiter_interest filter;
-    bool failed_run, with_sleepers, only_sleepers, with_specs;
+    bool failed_run, is_keyless, with_sleepers, only_sleepers, with_specs;
     GArray *found;  /* struct child_view: the matches in the last batch */
     guint rendered; /* of these */
     bool is_last_batch;
@@ -185,7 +212,7 @@ static void find_next_batch(struct request *request, struct listing *listing)
     const struct state *state = request_read_lock_again(request);
     if (request->response.shown_index == 0) request->response.shown_index = state_index(state);
     g_autoptr(GPtrArray) batch =
-        read_batch(state, request, filter->service, listing->list.after, listing->with_sleepers);
+        read_batch(state, request, filter, listing->list.after, listing->with_sleepers);
     listing->is_last_batch = batch->len < SLICES_STEP_RECORDS;
     EACH_POINTER (const struct child_record, child, batch) {
         /* Names come in order, so no later name can have the prefix. */
@@ -196,6 +223,7 @@ static void find_next_batch(struct request *request, struct listing *listing)
         }
         if (passes_filter(filter, child) && selection_has_child(request->about, child) &&
             (!listing->failed_run || child->rare->failed_run != 0) &&
+            (!listing->is_keyless || !child->is_worker) &&
             (!listing->only_sleepers || child_is_asleep(child)) &&
             access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) {
             struct child_view view = child_view_acquire_whole(state, child);
@@ -245,15 +273,16 @@ void children_list(struct request *request)
     if (!children_check_application(request)) return;
     if (!name_filter_read(request, ABOUT_OPTIONAL)) return;
     if (!request_flag(request, "failed_run", &listing->failed_run)) return;
+    if (!request_flag(request, "keyless", &listing->is_keyless)) return;
     if (!request_flag(request, "specs", &listing->with_specs)) return;
     if (!list_open(&listing->list, request)) return;
-    listing->with_sleepers =
-        selects_all_sleepers(filter) && request->about == NULL && !listing->failed_run;
+    listing->with_sleepers = selects_all_sleepers(filter) && request->about == NULL &&
+                             !listing->failed_run && !listing->is_keyless;
     listing->only_sleepers = asks_for_sleepers(request);
     if (listing->only_sleepers && !listing->with_sleepers) {
         response_problem(request, FAULT_INVALID, "/state",
-                         "the state 'asleep' needs the name of an on-demand service in 'service', "
-                         "and can be combined only with 'prefix'");
+                         "the state 'asleep' needs 'service' or 'prefix', and cannot be combined "
+                         "with other filters");
         return;
     }
     if (request->about != NULL && request->about->kind == SELECTS(SERVICE) &&
@@ -420,6 +449,32 @@ static void action_done(struct request *request, struct apply_result *result)
     else respond_written(request, MHD_HTTP_OK, result);
 }
 
+static void write_action(struct request *request, void *data)
+{
+    Brood__ChildRequest *command = data;
+    bool removes = command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE;
+    request_write(request, COMMAND(CHILD_REQUEST, .child_request = command),
+                  removes ? wait_for_removal : action_done);
+}
+
+/* A request that would be refused anyway, and a dry run, do not wake the key. */
+static void act_on_worker(struct request *request, Brood__ChildRequest *command)
+{
+    if (!wait_check(request)) return;
+    Brood__Caller caller = auth_caller(request);
+    Brood__Command *whole = COMMAND(CHILD_REQUEST, .child_request = command);
+    whole->caller = &caller;
+    struct apply_result tried = {0};
+    shared_state_try(request->thread->plane->state, whole, &tried);
+    bool is_valid = tried.fault.code == FAULT_NONE || tried.needs_worker;
+    /* The condition has held, and the wake-up changes the ETag. */
+    if (tried.needs_worker) command->condition = NULL;
+    if (request->dry_run && tried.needs_worker) action_done(request, &tried);
+    else if (request->dry_run || !is_valid || command->rebind) write_action(request, command);
+    else workers_await(request, write_action, message_copy(&command->base), message_free);
+    apply_result_clear(&tried);
+}
+
 /* `body` supplies the command's fields of the same names. It may be NULL. */
 static void act(struct request *request, Brood__ChildRequest__Kind kind,
                 const ProtobufCMessage *body)
@@ -432,8 +487,9 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind,
     command.kind = kind;
     command.has_force = command.force = force;
     if (body != NULL) message_borrow_fields(&command.base, body);
-    request_write(request, COMMAND(CHILD_REQUEST, .child_request = &command),
-                  kind == BROOD__CHILD_REQUEST__KIND__REMOVE ? wait_for_removal : action_done);
+    if (request->route->needs_worker && key_name_key(command.name) != NULL)
+        act_on_worker(request, &command);
+    else write_action(request, &command);
 }
 
 void children_act(struct request *request)

@@ -7,6 +7,7 @@
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "lib/httpd/exec_stream.h"
+#include "lib/model/manifest/replica.h"
 #include "raft_fsm/commands/exec_target.h"
 
 #include <string.h>
@@ -103,6 +104,34 @@ static bool begin_session(struct request *request, const struct state *state, GS
     return true;
 }
 
+static void free_query(void *query)
+{
+    g_string_free(query, TRUE);
+}
+
+static void open_session(struct request *request, void *query)
+{
+    struct fault fault;
+    const struct state *state = request_read_lock(request);
+    bool is_accepted = begin_session(request, state, query, &fault);
+    request_read_unlock(request);
+    if (!is_accepted) auth_refuse(request, &fault);
+    else if (request->dry_run) response_no_content(request);
+}
+
+/* Only a caller that may run the command wakes a key, and a dry run wakes none. */
+static void open_session_of_key(struct request *request, GString *query)
+{
+    const char *name = request->arguments[0];
+    struct fault fault;
+    const struct state *state = request_read_lock(request);
+    bool is_allowed = exec_target_check(state, request->caller.rules, name, &fault);
+    request_read_unlock(request);
+    if (!is_allowed) auth_refuse(request, &fault);
+    else if (request->dry_run) response_no_content(request);
+    else workers_await(request, open_session, g_string_new(query->str), free_query);
+}
+
 void exec_get(struct request *request)
 {
     g_autoptr(GString) query = g_string_new(NULL);
@@ -111,11 +140,7 @@ void exec_get(struct request *request)
     if (!copy_flag(request, "stdin", query)) return;
     if (!copy_terminal(request, query)) return;
     if (!request->dry_run && !admit_session(request)) return;
-
-    struct fault fault;
-    const struct state *state = request_read_lock(request);
-    bool is_accepted = begin_session(request, state, query, &fault);
-    request_read_unlock(request);
-    if (!is_accepted) auth_refuse(request, &fault);
-    else if (request->dry_run) response_no_content(request);
+    bool is_key = key_name_key(request->arguments[0]) != NULL;
+    if (is_key && request->caller.denial == NULL) open_session_of_key(request, query);
+    else open_session(request, query);
 }

@@ -31,6 +31,13 @@ route_handler workers_put, workers_delete, workers_message;
 /* Like messages_deliver, for the worker with this key, which is created or woken if necessary. The
  * caller has authorized the request. Copies both strings. */
 void workers_deliver(struct request *request, const char *service, const char *key);
+typedef void worker_user(struct request *request, void *data);
+/* For a request that needs the process of the existing key in its path. Wakes the key if necessary,
+ * and calls `then` once its agent has promised to keep it awake; or responds with a problem. Any
+ * other child, and a worker that has failed, are left to `then` at once. The caller has authorized
+ * the request. Takes ownership of `data`, which may be NULL, and replaces request->data. */
+void workers_await(struct request *request, worker_user *then, void *data,
+                   GDestroyNotify free_data);
 /* keys.c */
 route_handler keys_list, keys_get;
 /* Returns the worker of /v1/services/{name}/keys/{key}, awake or asleep, for child_unref.

@@ -52,37 +52,56 @@ void keys_get(struct request *request)
 
 /* Keys per hold of the read lock. */
 #define BATCH_KEYS 200
+/* Keys per request, however few of them match. */
+#define SEARCHED_KEYS_MAX 200000
 
-/* Adds the keys that follow `list->after`, and advances it. Returns whether to continue. */
-static bool add_batch(struct list *list, const struct state *state, const GPtrArray *workers)
+/* Returns false if the page is full. */
+static bool add_batch(struct list *list, const struct state *state, const GPtrArray *workers,
+                      const char *part)
 {
     EACH_POINTER (const struct child_record, worker, workers) {
-        list_advance(list, worker->name);
         if (worker->removing || child_key(worker) == NULL) continue;
+        if (!key_name_contains(worker->name, part)) continue;
         if (!list_has_capacity(list)) return false;
         list_add(list, worker->name, render_worker(state, worker));
     }
-    return workers->len == BATCH_KEYS;
+    return true;
+}
+
+/* Returns the next kept keys of a removed service, or NULL if there is no such service. Advances
+ * `list->after` as state_service_search does. */
+static GPtrArray *read_removed(const struct request *request, const struct state *state,
+                               struct list *list)
+{
+    GPtrArray *workers = state_removed_page(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
+                                            request->arguments[0], list->after, BATCH_KEYS);
+    const struct child_record *last = NULL;
+    if (workers != NULL && workers->len == BATCH_KEYS) last = workers->pdata[BATCH_KEYS - 1];
+    list_advance(list, last != NULL ? last->name : NULL);
+    return workers;
 }
 
 static bool list_next(struct request *request)
 {
     struct fault fault;
     struct list *list = request->data;
-    const char *service = request->arguments[0];
+    const char *part = request_parameter(request, "q") ?: "";
     bool may_be_removed = false;
     if (!request_flag(request, "removed", &may_be_removed)) return false;
     const struct state *state = request_read_lock_again(request);
     g_autoptr(GPtrArray) workers = NULL;
     if (check_service(request, state, &fault))
-        workers = state_service_page(state, service, list->after, BATCH_KEYS);
-    else if (may_be_removed)
-        workers = state_removed_page(state, request->caller.rules, BROOD__RULE__RIGHT__READ,
-                                     service, list->after, BATCH_KEYS);
-    bool more = workers != NULL && add_batch(list, state, workers);
+        workers =
+            state_service_search(state, request->arguments[0], part, &list->after, BATCH_KEYS);
+    else if (may_be_removed) workers = read_removed(request, state, list);
+    bool has_room = workers != NULL && add_batch(list, state, workers, part);
     request_read_unlock(request);
     if (workers == NULL) response_fault(request, &fault);
-    return more;
+    if (!has_room || list->after == NULL) return false;
+    list->examined += BATCH_KEYS;
+    if (list->examined < SEARCHED_KEYS_MAX) return true;
+    list_end_early(list);
+    return false;
 }
 
 void keys_list(struct request *request)

@@ -88,6 +88,50 @@ enum log_next log_place_next(const struct state *state, const char *name, uint64
     return LOG_NEXT_EPOCH;
 }
 
+/* ------------------------------------------------------------------ sleeping keys */
+
+/* Lines are dated by the clock of their node. */
+#define CLOCK_SKEW_MS 60000
+
+static void add_last_keys(GPtrArray *found, const struct state *state, const char *service,
+                          enum key_index index, struct sleeper_range range)
+{
+    size_t examined = 0;
+    EACH_KEY (key, walk_last_keys(state, service, index)) {
+        if (examined == range.limit || key->modify_index <= range.after_epoch) return;
+        if (state_date_of(state, key->used_ms) + CLOCK_SKEW_MS < range.since_ms) return;
+        examined++;
+        bool is_also_healthy = index == KEYS_FAILING && key_failure(key) == NULL;
+        if (key->epoch > range.after_epoch && !is_also_healthy) g_ptr_array_add(found, (void *)key);
+    }
+}
+
+static int compare_by_use(const void *first, const void *second)
+{
+    const struct key_record *const *left = first, *const *right = second;
+    return ((*left)->used_ms < (*right)->used_ms) - ((*left)->used_ms > (*right)->used_ms);
+}
+
+GPtrArray *log_recent_sleepers(const struct state *state, const struct selection *about,
+                               const Brood__Token *token, struct sleeper_range range)
+{
+    GPtrArray *found = g_ptr_array_new();
+    const struct key_record *named = state_sleeper(state, about->name);
+    if (about->kind == SELECTS(CHILD) && named != NULL && named->epoch > range.after_epoch)
+        g_ptr_array_add(found, (void *)named);
+    if (about->kind != SELECTS(SERVICE) && about->kind != SELECTS(APPLICATION)) return found;
+    EACH_SERVICE (service, state, NULL) {
+        if (service->wanted->count != COUNT_ON_DEMAND || !selection_has_service(about, service))
+            continue;
+        if (!access_service(token, BROOD__RULE__RIGHT__READ, service, NULL)) continue;
+        add_last_keys(found, state, service->name, KEYS_HEALTHY, range);
+        add_last_keys(found, state, service->name, KEYS_FAILING, range);
+    }
+    g_ptr_array_sort(found, compare_by_use);
+    if (found->len > range.limit) g_ptr_array_set_size(found, (int)range.limit);
+    return found;
+}
+
 /* ------------------------------------------------------------------ rollouts */
 
 uint64_t log_last_epoch_of(const struct rollout *rollout)

@@ -4,6 +4,7 @@
 #define BROOD_HTTP_API_LOG_PLACES_H
 
 #include "raft_fsm/store/rollouts.h"
+#include "raft_fsm/views/selection.h"
 #include <stdint.h>
 
 /* The node that ran an epoch of the child (0: its newest), as far as the child's record and the
@@ -35,6 +36,16 @@ struct log_place {
  * epochs are not skipped, as long as the events reach back to them. */
 enum log_next log_place_next(const struct state *state, const char *name, uint64_t created,
                              uint64_t epoch, struct log_place *next);
+
+struct sleeper_range {
+    uint64_t after_epoch; /* only keys that have been started after this index */
+    uint64_t since_ms;    /* only keys that may have written output at this date or later */
+    size_t limit;
+};
+/* The selection's sleeping keys that the token may read, as struct key_record, from the most
+ * recently used one. A node has none. The caller unrefs the array. Cost: O(limit · services). */
+GPtrArray *log_recent_sleepers(const struct state *state, const struct selection *about,
+                               const Brood__Token *token, struct sleeper_range range);
 
 /* The highest epoch that can belong to the rollout. UINT64_MAX
  * while it may start more. */

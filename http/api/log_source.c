@@ -234,6 +234,17 @@ void log_source_seek_place(struct log_source *source, const struct state *state,
     read_node(source, state, place->node, from.epoch > 0 ? TAIL_ALL : query->tail, from.ms, range);
 }
 
+void log_source_skip(struct log_source *source, uint64_t index)
+{
+    source->epoch = MAX(source->epoch, index);
+}
+
+bool log_source_has_read(const struct log_source *source, uint64_t epoch)
+{
+    return source->epoch >= epoch && source->call == NULL && !source->deferred && !source->lost &&
+           source->taken == source->buffer->len;
+}
+
 /* Nodes that are no longer known are skipped. */
 static enum log_next find_next_epoch(const struct log_source *source, const struct state *state,
                                      struct log_place *next)

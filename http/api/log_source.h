@@ -75,6 +75,10 @@ bool log_source_seek(struct log_source *source, const struct state *state,
  * only that epoch is read. */
 void log_source_seek_place(struct log_source *source, const struct state *state,
                            const struct log_place *place, struct log_position from);
+/* For a source that follows: ignores the epochs up to this index. Instead of a seek. */
+void log_source_skip(struct log_source *source, uint64_t index);
+/* Whether all output up to the end of this epoch has been read and consumed. */
+bool log_source_has_read(const struct log_source *source, uint64_t epoch);
 /* Continues with the next epoch, reconnects, or gives up a silent agent. Call it with the read lock
  * after `on_end`, after a change of the child, and at the returned time, which is on the thread's
  * clock (UINT64_MAX: never). */

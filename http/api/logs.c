@@ -23,6 +23,7 @@
 #define KEEP_ALIVE_MS 15000 /* well within the 60 s after which proxies close a silent stream */
 #define TAIL_DEFAULT 100
 #define TAIL_MAX 1000000
+#define SLEEPERS_MAX 100 /* whose earlier output is merged; each costs a request to an agent */
 
 /* A child whose output is part of the response. */
 struct input {
@@ -37,6 +38,7 @@ struct log_stream {
     bool started, merges, sse, until_end, shows_positions;
     GArray *inputs;   /* struct input */
     GHashTable *from; /* child's name → struct log_position; NULL once the inputs have sought */
+    uint64_t updated_index; /* of the state, when the inputs were last updated */
     int name_width;
     GString *out;           /* to send */
     bool in_line;           /* what was put into `out` ends within a line */
@@ -65,14 +67,13 @@ static const char *parse_position(const char *text, struct log_position *positio
 
 /* ------------------------------------------------------------------ towards the client */
 
-static void put_line(struct log_stream *log, const struct input *input, const char *text,
-                     size_t size)
+static void put_line(struct log_stream *log, const char *name, struct log_position position,
+                     const char *text, size_t size)
 {
-    const char *name = input->source->name;
     if (log->sse) g_string_append(log->out, "data: ");
     if (log->merges && log->shows_positions)
         g_string_append_printf(log->out, "%s:%" G_GUINT64_FORMAT ".%" G_GUINT64_FORMAT " ", name,
-                               input->position.epoch, input->position.ms);
+                               position.epoch, position.ms);
     if (log->merges) g_string_append_printf(log->out, "%-*s | ", log->name_width, name);
     for (size_t i = 0; i < size; i++)
         if (text[i] != '\n' && !(log->sse && text[i] == '\r')) g_string_append_c(log->out, text[i]);
@@ -109,7 +110,7 @@ static bool put_oldest_line(struct log_stream *log)
     if (oldest == NULL) return false;
     size_t size = next_line(log, oldest);
     const char *text = log_source_peek(oldest->source, &(size_t){0});
-    put_line(log, oldest, text, size);
+    put_line(log, oldest->source->name, oldest->position, text, size);
     oldest->in_line = text[size - 1] != '\n';
     log_source_consume(oldest->source, size);
     return true;
@@ -245,42 +246,94 @@ static GPtrArray *find_candidates(struct log_query *query, const struct state *s
     return children;
 }
 
-/* Drops the inputs that are exhausted or out of scope, and adds the selection's new children. Too
- * many of them break the stream. */
-static void update_inputs(struct log_stream *log, const struct state *state)
+/* Drops the inputs that are exhausted or out of scope. Returns the set of the names of those whose
+ * child still exists, which borrows them from the inputs. */
+static GHashTable *drop_finished_inputs(struct log_stream *log, const struct state *state)
 {
-    g_autoptr(GHashTable) known = g_hash_table_new(NULL, NULL);
+    GHashTable *known = g_hash_table_new(g_str_hash, g_str_equal);
     for (guint i = log->inputs->len; i-- > 0;) {
         const struct log_source *source = input_at(log, i)->source;
-        const struct child_record *child = state_child(state, source->name);
-        if (child != NULL && log_first_epoch(state, child) == source->created)
-            g_hash_table_add(known, (void *)child);
-        else child = NULL;
+        g_autoptr(child_scope) child = state_child_or_sleeper(state, source->name);
+        bool exists = child != NULL && log_first_epoch(state, child) == source->created;
         bool is_finished = false;
-        if (child != NULL) is_finished = !may_read(log, child);
+        if (exists) is_finished = !may_read(log, child);
         else if (source->over) is_finished = next_line(log, input_at(log, i)) == 0;
+        /* Otherwise the keys that come and go would use up the inputs. */
+        if (exists && child_is_asleep(child) && child->epoch <= log->updated_index)
+            is_finished |= log_source_has_read(source, child->epoch);
         if (is_finished) g_array_remove_index(log->inputs, i);
+        else if (exists) g_hash_table_add(known, source->name);
     }
+    return known;
+}
+
+/* Adds an input for the child, if it has output that is asked for. Too many break the stream. */
+static void offer_input(struct log_stream *log, const struct state *state,
+                        const struct child_record *child, uint64_t inputs_max)
+{
+    if (!may_read(log, child)) return;
+    if (log->query.previous && log_previous_process(state, child->name).epoch == 0) return;
+    log->broken |= log->inputs->len >= inputs_max;
+    if (log->broken) return;
+    struct log_source *source = add_input(log, child->name, log_first_epoch(state, child));
+    if (log->from == NULL) {
+        if (child->is_worker) log_source_skip(source, log->updated_index);
+        return;
+    }
+    struct log_position from = resume_position(log, child->name);
+    /* An older position is that of an earlier child, so all of this one's output is new. */
+    if (from.epoch >= log_first_epoch(state, child)) log_source_seek(source, state, from);
+    else if (from.epoch == 0 || !log->query.follow)
+        log_source_seek(source, state, (struct log_position){0});
+}
+
+static void warn_of_omitted_keys(struct log_stream *log, size_t shown)
+{
+    g_autofree char *text = g_strdup_printf(
+        "brood: of the sleeping keys, only the %zu that were used last are included; to read "
+        "another, specify SERVICE/KEY",
+        shown);
+    put_line(log, log->query.request->about->name, (struct log_position){0}, text, strlen(text));
+}
+
+/* At first, adds the sleeping keys that were used last. Later, adds those that have woken and
+ * fallen asleep again since the last update. */
+static void add_sleepers(struct log_stream *log, const struct state *state, GHashTable *known,
+                         uint64_t inputs_max)
+{
+    const struct request *request = log->query.request;
+    bool is_first = log->from != NULL;
+    if (is_first && log->query.tail == 0 && g_hash_table_size(log->from) == 0) return;
+    size_t room = inputs_max - MIN(inputs_max, log->inputs->len);
+    size_t limit = is_first ? MIN(room, SLEEPERS_MAX) : LIMIT_MERGED_LOGS;
+    struct sleeper_range range = {log->updated_index, log->query.since_ms, limit + 1};
+    g_autoptr(GPtrArray) keys =
+        log_recent_sleepers(state, request->about, request->caller.rules, range);
+    bool omits_keys = is_first && keys->len > limit;
+    if (omits_keys) g_ptr_array_set_size(keys, (int)limit);
+    EACH_POINTER (const struct key_record, key, keys) {
+        if (g_hash_table_contains(known, key->name)) continue;
+        g_autoptr(child_scope) child = key_as_child(state, key);
+        offer_input(log, state, child, inputs_max);
+    }
+    if (omits_keys) warn_of_omitted_keys(log, limit);
+}
+
+/* Makes the inputs follow the selection's children and keys. */
+static void update_inputs(struct log_stream *log, const struct state *state)
+{
+    g_autoptr(GHashTable) known = drop_finished_inputs(log, state);
     g_autoptr(GPtrArray) children = find_candidates(&log->query, state);
     struct request *request = log->query.request;
     /* Inputs that replace others need no additional room. */
     uint64_t inputs_max = request->ticket.held[SHARE_AGENT_CONNECTIONS];
     if (request_may_hold(request, SHARE_AGENT_CONNECTIONS)) inputs_max = LIMIT_MERGED_LOGS;
-    EACH_POINTER (const struct child_record, child, children) {
-        if (g_hash_table_contains(known, child) || !may_read(log, child)) continue;
-        if (log->query.previous && log_previous_process(state, child->name).epoch == 0) continue;
-        log->broken |= log->inputs->len >= inputs_max;
-        if (log->broken) break;
-        struct log_source *source = add_input(log, child->name, log_first_epoch(state, child));
-        if (log->from == NULL) continue;
-        struct log_position from = resume_position(log, child->name);
-        /* An older position is that of an earlier child, so all of this one's output is new. */
-        if (from.epoch >= log_first_epoch(state, child)) log_source_seek(source, state, from);
-        else if (from.epoch == 0 || !log->query.follow)
-            log_source_seek(source, state, (struct log_position){0});
-    }
+    EACH_POINTER (const struct child_record, child, children)
+        if (!g_hash_table_contains(known, child->name)) offer_input(log, state, child, inputs_max);
+    add_sleepers(log, state, known, inputs_max);
     request_hold(request, SHARE_AGENT_CONNECTIONS, log->inputs->len);
     g_clear_pointer(&log->from, g_hash_table_unref);
+    log->updated_index = state_index(state);
 }
 
 /* One unreachable node must not hide the output of the others. */
@@ -288,7 +341,7 @@ static void warn_of_fault(struct log_stream *log, struct input *input)
 {
     if (input->source->fault.code == FAULT_NONE || input->has_warned) return;
     g_autofree char *text = g_strconcat("brood: ", input->source->fault.detail, NULL);
-    put_line(log, input, text, strlen(text));
+    put_line(log, input->source->name, input->position, text, strlen(text));
     input->has_warned = true;
 }
 

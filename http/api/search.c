@@ -16,6 +16,9 @@
 #define STATE(name) BROOD__CHILD_STATE__##name
 #define QUERY_BYTES 256
 #define BATCH_CHILDREN 200 /* a text search may unpack the spec of each */
+/* Sleeping keys are searched only until one of these limits is reached. */
+#define SLEEPERS_EXAMINED_MAX 1000000
+#define SLEEPERS_FOUND_MAX 1000
 
 enum order { BY_NAME, BY_STATE, BY_NODE, BY_PID, BY_RESTARTS, BY_SINCE, BY_REASON, BY_JOB };
 static const char *const order_names[] = {"name",  "state",  "node", "pid", "restarts",
@@ -37,6 +40,10 @@ struct search {
     size_t by_state[CHILD_STATES], matches;
     size_t children, expected, running;
 
+    char *service; /* whose sleepers are being examined, or were examined last */
+    size_t sleepers_examined, sleepers_found;
+    bool omits_sleepers;
+
     GString *text;
     uint64_t written; /* items in the text */
 };
@@ -47,6 +54,7 @@ static void search_free(void *data)
     g_strfreev(search->words);
     g_strfreev(search->names);
     g_free(search->after);
+    g_free(search->service);
     g_sequence_free(search->kept);
     if (search->text != NULL) g_string_free(search->text, TRUE);
     g_free(search);
@@ -143,13 +151,8 @@ static bool is_expected_to_run(const struct child_record *child)
            child->state != STATE(SCHEDULED);
 }
 
-static void examine(const struct request *request, const struct child_record *child)
+static void keep_if_matching(struct search *search, const struct child_record *child)
 {
-    struct search *search = request->data;
-    if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) return;
-    search->children++;
-    search->expected += is_expected_to_run(child);
-    search->running += child->state == STATE(RUNNING);
     if (!matches(search, child)) return;
     search->by_state[child->state]++;
     if (search->state >= 0 && (int)child->state != search->state) return;
@@ -160,6 +163,16 @@ static void examine(const struct request *request, const struct child_record *ch
         g_sequence_remove(last);
     }
     g_sequence_insert_sorted(search->kept, child_ref(child), compare_children, search);
+}
+
+static void examine(const struct request *request, const struct child_record *child)
+{
+    struct search *search = request->data;
+    if (!access_child(request->caller.rules, BROOD__RULE__RIGHT__READ, child, NULL)) return;
+    search->children++;
+    search->expected += is_expected_to_run(child);
+    search->running += child->state == STATE(RUNNING);
+    keep_if_matching(search, child);
 }
 
 static bool examine_next_batch(struct request *request)
@@ -189,6 +202,73 @@ static bool examine_named(struct request *request)
     }
     request_read_unlock(request);
     return false;
+}
+
+/* ------------------------------------------------------------------ sleeping keys */
+
+static bool may_have_matches(const struct request *request, const struct workload *service)
+{
+    const struct search *search = request->data;
+    const char *application = service->wanted->spec->application;
+    if (service->wanted->count != COUNT_ON_DEMAND) return false;
+    if (search->workload != NULL && strcmp(service->name, search->workload) != 0) return false;
+    if (search->application != NULL && strcmp(application, search->application) != 0) return false;
+    return access_service(request->caller.rules, BROOD__RULE__RIGHT__READ, service, NULL);
+}
+
+/* Only the names are compared, because a child record for each key would cost too much. */
+static bool sleeper_has_words(const struct key_record *key, const char *application, char **words)
+{
+    for (char **word = words; *word != NULL; word++)
+        if (strcasestr(key->name, *word) == NULL && strcasestr(application, *word) == NULL)
+            return false;
+    return true;
+}
+
+/* Examines the next sleepers of the service. Leaves search->after NULL if none is left. */
+static void examine_sleepers_of(const struct request *request, const struct state *state,
+                                const struct workload *service)
+{
+    struct search *search = request->data;
+    const char *application = application_name(service->name, service->wanted->spec);
+    g_autofree char *after = g_steal_pointer(&search->after);
+    size_t examined = 0;
+    EACH_KEY (key, walk_sleepers(state, service->name, after)) {
+        search->omits_sleepers = search->sleepers_examined == SLEEPERS_EXAMINED_MAX ||
+                                 search->sleepers_found == SLEEPERS_FOUND_MAX;
+        if (search->omits_sleepers) return;
+        search->sleepers_examined++;
+        /* One that has fallen asleep during the search may have been found as a child. */
+        bool was_asleep = key->modify_index <= request->response.shown_index;
+        if (was_asleep && sleeper_has_words(key, application, search->words)) {
+            g_autoptr(child_scope) child = key_as_child(state, key);
+            search->sleepers_found++;
+            keep_if_matching(search, child);
+        }
+        examined++;
+        if (examined < BATCH_CHILDREN) continue;
+        search->after = g_strdup(key->name);
+        return;
+    }
+}
+
+static bool examine_next_sleepers(struct request *request)
+{
+    struct search *search = request->data;
+    const struct state *state = request_read_lock_again(request);
+    const struct workload *service = NULL;
+    if (search->after != NULL) service = state_service(state, search->service);
+    if (service == NULL) {
+        struct record_walk services = walk_services(state, search->service);
+        service = services.next(&services);
+        g_clear_pointer(&search->after, g_free);
+        if (service != NULL) string_set(&search->service, service->name);
+    }
+    if (service != NULL && may_have_matches(request, service))
+        examine_sleepers_of(request, state, service);
+    else g_clear_pointer(&search->after, g_free);
+    request_read_unlock(request);
+    return service != NULL && !search->omits_sleepers;
 }
 
 /* ------------------------------------------------------------------ the response */
@@ -225,7 +305,8 @@ static void respond(struct request *request)
                                search->by_state[state]);
         separator = ",";
     }
-    g_string_append(text, "}}");
+    g_string_append_printf(text, "},\"omits_sleeping_keys\":%s}",
+                           search->omits_sleepers ? "true" : "false");
     request_clear_data(request);
     response_json(request, MHD_HTTP_OK, g_string_free(text, FALSE));
 }
@@ -235,6 +316,15 @@ static void write_items(struct request *request)
     struct search *search = request->data;
     search->text = g_string_new("{\"items\":[");
     slices_run(request, write_next_item, respond);
+}
+
+static void examine_sleepers(struct request *request)
+{
+    const struct search *search = request->data;
+    bool has_words = search->words != NULL && search->words[0] != NULL;
+    if (has_words && search->kind == KIND_ANY)
+        slices_run(request, examine_next_sleepers, write_items);
+    else write_items(request);
 }
 
 /* ------------------------------------------------------------------ the parameters */
@@ -295,5 +385,6 @@ void search_get(struct request *request)
     if (!request_number(request, "offset", 0, LIMIT_CHILDREN, &search->offset)) return;
     if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &search->limit)) return;
     request->response.shown_index = request_state_index(request);
-    slices_run(request, search->names != NULL ? examine_named : examine_next_batch, write_items);
+    if (search->names != NULL) slices_run(request, examine_named, write_items);
+    else slices_run(request, examine_next_batch, examine_sleepers);
 }

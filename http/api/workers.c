@@ -20,6 +20,7 @@
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/exposed.h"
 #include "raft_fsm/store/keys.h"
+#include "raft_fsm/store/planned_stop.h"
 
 #define KEY_REQUEST(kind) BROOD__KEY_REQUEST__KIND__##kind
 
@@ -223,6 +224,19 @@ static void on_lease_result(struct agent_message *lease, const struct link_frame
     wait_evaluate_again(waking->request);
 }
 
+/* Whether the agent has confirmed that this running worker stays awake. If not, asks it, and
+ * lease.done is called later. */
+static bool secure_lease(struct waking *waking, const struct state *state,
+                         const struct child_record *worker)
+{
+    bool is_same_epoch = waking->lease.frame.epoch == worker->epoch;
+    if (is_same_epoch && waking->is_leased) return true;
+    waking->is_leased = false;
+    if (!is_same_epoch && waking->lease.link != NULL) agent_links_cancel(&waking->lease);
+    if (waking->lease.link == NULL) send_lease(waking->request, state, worker, &waking->lease);
+    return false;
+}
+
 static const char *find_delay(const struct state *state, Brood__Verdict__Outcome outcome,
                               void *data)
 {
@@ -231,11 +245,8 @@ static const char *find_delay(const struct state *state, Brood__Verdict__Outcome
         return "the worker has just fallen asleep";
     const struct child_record *worker = state_child(state, waking->name);
     if (!outcome_is_reached(outcome) || worker == NULL || worker->node == NULL) return NULL;
-    bool is_same_epoch = waking->lease.frame.epoch == worker->epoch;
-    if (is_same_epoch && waking->is_leased) return NULL;
-    if (!is_same_epoch && waking->lease.link != NULL) agent_links_cancel(&waking->lease);
     waking->lease.done = on_lease_result;
-    if (waking->lease.link == NULL) send_lease(waking->request, state, worker, &waking->lease);
+    if (secure_lease(waking, state, worker)) return NULL;
     return "the worker's agent cannot be reached, or has not confirmed that the worker runs";
 }
 
@@ -440,6 +451,147 @@ void workers_delete(struct request *request)
     if (!request_flag(request, "purge", &purges)) return;
     if (purges) request->goal = GOAL_ERASED;
     submit(request, purges ? KEY_REQUEST(PURGE) : KEY_REQUEST(REMOVE), delete_done);
+}
+
+/* ------------------------------------------------------------------ requests that need a process
+ */
+
+/* Less than a forwarding server and the command line wait for a response. */
+#define AWAIT_MS 25000
+/* A refused wake-up or lease does not change the worker's record. */
+#define AWAIT_RECHECK_MS 100
+
+struct awaiting {
+    struct waking *waking;
+    uint64_t since, deadline_ms;
+    bool has_slept; /* since the request began */
+    worker_user *then;
+    void *data;
+    GDestroyNotify free_data;
+};
+
+static void awaiting_free(void *data)
+{
+    struct awaiting *awaiting = data;
+    awaiting->waking->request->waking = NULL;
+    waking_free(awaiting->waking);
+    if (awaiting->data != NULL) awaiting->free_data(awaiting->data);
+    g_free(awaiting);
+}
+
+static void examine_worker(struct request *request, enum wake_reason reason);
+
+static void on_awaited_lease(struct agent_message *lease, const struct link_frame *result,
+                             const char *error)
+{
+    struct waking *waking = (struct waking *)lease;
+    struct request *request = waking->request;
+    (void)error;
+    if (result->kind != FRAME_DONE) return;
+    waking->is_leased = true;
+    if (request->wait.woken != examine_worker) return;
+    request_stop_waiting(request);
+    examine_worker(request, WAKE_EVENT);
+}
+
+/* Whether the request has nothing more to wait for. `worker` is NULL while the key is asleep. */
+static bool is_settled(struct awaiting *awaiting, const struct state *state,
+                       const struct child_record *worker)
+{
+    if (worker == NULL) return state_sleeper(state, awaiting->waking->name) == NULL;
+    if (!worker->is_worker || worker->removing || child_is_temporary_key(worker)) return true;
+    if (child_falls_asleep(worker) || worker->desired == BROOD__DESIRED__DESIRED_STOPPED)
+        return false;
+    if (child_serves(worker) && !worker->want_down)
+        return secure_lease(awaiting->waking, state, worker);
+    /* A process that does not become ready may be what the operator wants to examine. But one that
+     * was started for this request gets time to prepare, for example for a signal. */
+    bool is_on_its_way = worker->state == BROOD__CHILD_STATE__PENDING ||
+                         (worker->state == BROOD__CHILD_STATE__STARTING && worker->pid == 0);
+    return !awaiting->has_slept && !is_on_its_way;
+}
+
+/* Returns false with a fault if the worker will not run in time. */
+static bool check_progress(const struct awaiting *awaiting, const struct state *state,
+                           struct fault *fault)
+{
+    const struct waking *waking = awaiting->waking;
+    struct http_thread *thread = waking->request->thread;
+    *fault = waking->refusal;
+    if (fault->code != FAULT_NONE) return false;
+    uint64_t steady_ms = shared_state_steady_ms(thread->plane->state);
+    if (key_start_outcome(state, waking->name, awaiting->since, steady_ms, fault) !=
+        OUTCOME(PENDING)) {
+        if (fault->code == FAULT_UNAVAILABLE)
+            fault->code = FAULT_CONFLICT; /* clients repeat a 503 */
+        return false;
+    }
+    const struct key_record *sleeper = state_sleeper(state, waking->name);
+    if (sleeper != NULL && sleeper->epoch > awaiting->since &&
+        wake_retry_is_futile(&waking->retry, true))
+        return fault_set(fault, FAULT_CONFLICT, "", "the worker of '%s' exits as soon as it starts",
+                         waking->name);
+    if (http_thread_now_ms(thread) < awaiting->deadline_ms) return true;
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "the worker of '%s' was not running within %d s, so nothing was done",
+                     waking->name, AWAIT_MS / 1000);
+}
+
+static void stop_awaiting(struct request *request, const struct fault *fault)
+{
+    struct awaiting *awaiting = request->data;
+    worker_user *then = awaiting->then;
+    GDestroyNotify free_data = awaiting->free_data;
+    void *data = g_steal_pointer(&awaiting->data);
+    request_stop_waiting(request);
+    request_hold(request, SHARE_WRITES, 0);
+    request_clear_data(request);
+    if (fault != NULL) response_fault(request, fault);
+    else then(request, data);
+    if (data != NULL) free_data(data);
+}
+
+static void examine_worker(struct request *request, enum wake_reason reason)
+{
+    struct awaiting *awaiting = request->data;
+    struct waking *waking = awaiting->waking;
+    (void)reason;
+    struct fault fault;
+    const struct state *state = request_read_lock(request);
+    const struct child_record *worker = state_child(state, waking->name);
+    bool is_over = is_settled(awaiting, state, worker);
+    bool has_failed = !is_over && !check_progress(awaiting, state, &fault);
+    bool is_asleep = worker == NULL || child_falls_asleep(worker) ||
+                     worker->desired == BROOD__DESIRED__DESIRED_STOPPED;
+    bool is_due = is_asleep || needs_renewal(request, state, waking->name);
+    request_read_unlock(request);
+    if (is_over || has_failed) {
+        stop_awaiting(request, has_failed ? &fault : NULL);
+        return;
+    }
+    awaiting->has_slept |= is_asleep;
+    struct waiter *waiter = &request->wait.waiter;
+    waiter->interest = (struct waiter_interest){WAITER_NAME, .name = waking->name, .state = -1};
+    waiter->after = request->response.shown_index;
+    waiter->deadline_ms = http_thread_now_ms(request->thread) + AWAIT_RECHECK_MS;
+    if (is_due) send_wake(waking, is_asleep);
+    request_wait(request, examine_worker);
+}
+
+void workers_await(struct request *request, worker_user *then, void *data, GDestroyNotify free_data)
+{
+    const char *name = request->arguments[0];
+    g_autofree char *service = key_name_service(name);
+    struct awaiting awaiting = {.waking = waking_new(request, service, key_name_key(name)),
+                                .since = request_state_index(request),
+                                .deadline_ms = http_thread_now_ms(request->thread) + AWAIT_MS,
+                                .then = then,
+                                .data = data,
+                                .free_data = free_data};
+    awaiting.waking->lease.done = on_awaited_lease;
+    request_clear_data(request);
+    request_set_data(request, g_memdup2(&awaiting, sizeof awaiting), awaiting_free);
+    examine_worker(request, WAKE_EVENT);
 }
 
 /* ------------------------------------------------------------------ calls, on any server */

@@ -442,6 +442,9 @@ char *render_worker(const struct state *state, const struct child_record *child)
         message.ports = pointers;
     }
     message.state_bytes = stored_state_size(child->stored);
+    if (child->spec->saved || !child->spec->bound)
+        MESSAGE_SET(&message, data_bytes,
+                    message.state_bytes + saved_files_current(child->files).size_bytes);
     if (child->stored != NULL) SET_NONZERO(&message, alarm_at, child->stored->alarm_at_ms);
     if (message.asleep) MESSAGE_SET(&message, slept_at, state_date_of(state, child->since_ms));
     Brood__InboxCounts inbox;

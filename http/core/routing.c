@@ -75,6 +75,7 @@ enum route_match routes_find(const struct route_list *routes, enum http_method m
 
 bool route_always_waits(const struct route *route)
 {
+    if (route->needs_worker) return true;
     return g_strv_contains(route->parameters, "timeout_ms") &&
            !g_strv_contains(route->parameters, "wait");
 }

@@ -93,6 +93,7 @@ struct route {
     enum goal goal;        /* what ?wait means (waiting.h); GOAL_NONE: the route has no ?wait */
     bool asks_outcome;     /* it waits for an earlier write, so ?wait may name the goal of that */
     bool wakes_worker;     /* a failed start is temporary, because the next request tries again */
+    bool needs_worker;     /* it may first wait for a key to wake: see workers_await */
     bool may_join_rollout; /* which may also change workloads outside the token's scope */
     size_t body_max;       /* 0: LIMIT_BODY_BYTES */
     const char *parameters[13]; /* besides routes_common_parameters; ends with NULL */
@@ -126,7 +127,7 @@ bool route_advice_not_allowed(const struct route_list *routes, const struct targ
 /* Whether its response is a stream that ?follow keeps open. */
 bool route_can_follow(const struct route *route);
 
-/* Whether the route waits for up to ?timeout_ms without being asked by ?wait. */
+/* Whether the route may wait without being asked by ?wait: for ?timeout_ms, or for a worker. */
 bool route_always_waits(const struct route *route);
 
 /* The parameters that follow from the route's `where` and `interest`; ends with NULL. */

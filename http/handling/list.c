@@ -57,6 +57,13 @@ void list_add_message(struct list *list, const char *name, const ProtobufCMessag
     list_add(list, name, json_encode_text(message, NULL));
 }
 
+void list_end_early(struct list *list)
+{
+    g_free(list->last);
+    list->last = g_strdup(list->after);
+    list->more = true;
+}
+
 void list_clear(struct list *list)
 {
     if (list->text != NULL) g_string_free(list->text, TRUE);

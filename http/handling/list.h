@@ -13,6 +13,7 @@ struct list {
     char *after; /* the name after which the search continues; NULL: from the beginning */
     char *last;  /* the last name that was shown */
     size_t limit, count;
+    size_t examined; /* for a handler that calls list_end_early */
     bool more;
 };
 /* Begins a list that always fits one page. The names of its items may be NULL. */
@@ -26,6 +27,8 @@ bool list_has_capacity(struct list *list);
 /* Adds the JSON text of the item called `name`, and frees that text. */
 void list_add(struct list *list, const char *name, char *text);
 void list_add_message(struct list *list, const char *name, const ProtobufCMessage *message);
+/* Ends the page although it has room, so that the next one continues after `after`. */
+void list_end_early(struct list *list);
 /* Responds, and clears the list. */
 void list_respond(struct list *list);
 /* The same for request->data, which is a list or begins with one. */

@@ -18,15 +18,20 @@
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
 
+static bool check_other_node(struct fit *fit, const char *from, struct fault *fault)
+{
+    if (fit_find(fit, from, NULL) != NULL) return true;
+    return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
+                     fit->stored->name);
+}
+
 /* A NULL `to` stands for any node but the child's own. */
 static bool check_destination(struct fit *fit, const char *to, struct fault *fault)
 {
     const struct child_record *child = fit->stored;
     if (to == NULL) {
         const char *from = child_binding(child) != NULL ? child_binding(child)->node : child->node;
-        if (from == NULL || fit_find(fit, from, NULL) != NULL) return true;
-        return fault_set(fault, FAULT_CONFLICT, "", "no node other than '%s' can run '%s'", from,
-                         child->name);
+        return from == NULL || check_other_node(fit, from, fault);
     }
     const struct node_record *node = state_node(fit->state, to);
     if (node == NULL) return fault_set(fault, FAULT_NOT_FOUND, "/node", "node '%s' not found", to);
@@ -149,15 +154,28 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
 
-/* The others need a process. Only a start wakes the worker. */
-static bool applies_to_sleeper(const Brood__ChildRequest *command)
+bool child_request_needs_worker(const struct child_record *child,
+                                const Brood__ChildRequest *command)
 {
+    if (!child_is_asleep(child)) return false;
     switch (command->kind) {
     case BROOD__CHILD_REQUEST__KIND__SIGNAL:
-    case BROOD__CHILD_REQUEST__KIND__RELOAD: return false;
-    case BROOD__CHILD_REQUEST__KIND__MOVE: return command->rebind;
-    default: return true;
+    case BROOD__CHILD_REQUEST__KIND__RELOAD: return true;
+    case BROOD__CHILD_REQUEST__KIND__MOVE: return !command->rebind;
+    default: return false;
     }
+}
+
+bool child_request_check_asleep(const struct state *state, const struct child_record *child,
+                                const Brood__ChildRequest *command, struct fault *fault)
+{
+    if (command->kind == BROOD__CHILD_REQUEST__KIND__RELOAD)
+        return child_check_can_reload(state, child, fault);
+    if (command->kind != BROOD__CHILD_REQUEST__KIND__MOVE) return true;
+    if (!check_move(state, child, command, fault)) return false;
+    if (command->node != NULL || child->previous_node == NULL) return true;
+    g_auto(fit_scope) fit = fit_open(state, child, child);
+    return check_other_node(&fit, child->previous_node, fault);
 }
 
 bool child_request_check(const struct state *state, const struct child_record *child,
@@ -167,10 +185,9 @@ bool child_request_check(const struct state *state, const struct child_record *c
         return check_not_managed(child, "", fault);
     if (child->removing)
         return fault_set(fault, FAULT_CONFLICT, "", "the child '%s' is being removed", child->name);
-    if (child_is_asleep(child) && !applies_to_sleeper(command)) {
-        fault_set(fault, FAULT_CONFLICT, "", "the worker '%s' is asleep", child->name);
-        return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
-    }
+    if (child_request_needs_worker(child, command))
+        return fault_set(fault, FAULT_CONFLICT, "",
+                         "the key '%s' has just fallen asleep; try again", child->name);
     if (child_risks_downgrade(child) && child->rare->recovery->differs &&
         starts_process(child, command->kind))
         return fault_set(fault, FAULT_CONFLICT, "", "cannot start '%s': " REASON_DOWNGRADE,

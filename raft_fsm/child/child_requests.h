@@ -20,5 +20,12 @@ void child_begin_restart(struct state *state, struct child_record *next);
  */
 bool child_check_can_reload(const struct state *state, const struct child_record *child,
                             struct fault *fault);
+/* Whether the child is a sleeping key, and the request needs its process. child_request_check
+ * refuses such a request, so the server wakes the key first. */
+bool child_request_needs_worker(const struct child_record *child,
+                                const Brood__ChildRequest *command);
+/* For such a request: returns false with a fault if it would be refused after the wake-up too. */
+bool child_request_check_asleep(const struct state *state, const struct child_record *child,
+                                const Brood__ChildRequest *command, struct fault *fault);
 
 #endif

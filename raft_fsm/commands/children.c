@@ -351,6 +351,10 @@ bool check_child_request(const struct state *state, const Brood__ChildRequest *c
     if (command->kind == BROOD__CHILD_REQUEST__KIND__REMOVE &&
         !check_removal_capacity(state, command->name, fault))
         return false;
+    if (child_request_needs_worker(child, command)) {
+        if (!child_request_check_asleep(state, child, command, fault)) return false;
+        result->needs_worker = true;
+    }
     if (!child_request_check(state, child, command, fault)) return false;
     if (!check_dependents(state, command, result)) return false;
     if (stops && !command->force && !budget_check_member(state, child, fault)) return false;

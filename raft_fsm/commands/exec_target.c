@@ -17,14 +17,6 @@ static bool may_have_process(const struct child_record *child)
 
 static bool check_process(const struct child_record *child, struct fault *fault)
 {
-    if (child_is_asleep(child)) {
-        fault_set(fault, FAULT_CONFLICT, "", "the worker '%s' is asleep", child->name);
-        return fault_advise(fault, ADVICE_START_FIRST, child->name, NULL);
-    }
-    if (child_runs_lost_spec(child))
-        return fault_set(fault, FAULT_CONFLICT, "",
-                         "the spec of '%s' was lost in a recovery: apply it again first",
-                         child->name);
     if (may_have_process(child)) return true;
     fault_set(fault, FAULT_CONFLICT, "", "child '%s' is not running", child->name);
     return fault_advise(fault, ADVICE_RUN_AS_JOB, child_workload_name(child), NULL);
@@ -52,6 +44,17 @@ static const char *choose_child(const struct state *state, const struct workload
     return NULL;
 }
 
+bool exec_target_check(const struct state *state, const Brood__Token *token, const char *name,
+                       struct fault *fault)
+{
+    g_autoptr(child_scope) child = state_child_or_sleeper(state, name);
+    if (child == NULL) return state_no_child(state, name, "", fault);
+    if (!access_exec(state, token, child, fault)) return false;
+    if (!child_runs_lost_spec(child)) return true;
+    return fault_set(fault, FAULT_CONFLICT, "",
+                     "the spec of '%s' was lost in a recovery: apply it again first", child->name);
+}
+
 const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,
                                             const char *name, struct fault *fault)
 {
@@ -59,13 +62,8 @@ const struct child_record *exec_target_find(const struct state *state, const Bro
     const struct workload *service = state_service(state, name);
     const char *chosen = service != NULL ? choose_child(state, service, fault) : name;
     if (chosen == NULL) return NULL;
-
+    if (!exec_target_check(state, token, chosen, fault)) return NULL;
     g_autoptr(child_scope) child = state_child_or_sleeper(state, chosen);
-    if (child == NULL) {
-        state_no_child(state, chosen, "", fault);
-        return NULL;
-    }
-    if (!access_exec(state, token, child, fault)) return NULL;
     if (!check_process(child, fault)) return NULL;
     return state_child(state, chosen);
 }

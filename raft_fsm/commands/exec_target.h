@@ -12,5 +12,9 @@
  * `invalid`, `not_found`, `forbidden`, or `conflict` if no process can be running. */
 const struct child_record *exec_target_find(const struct state *state, const Brood__Token *token,
                                             const char *name, struct fault *fault);
+/* The checks of exec_target_find that do not need a process, for the name of one child. A key is
+ * woken only after they have passed. */
+bool exec_target_check(const struct state *state, const Brood__Token *token, const char *name,
+                       struct fault *fault);
 
 #endif

@@ -10,6 +10,7 @@ struct apply_result {
     uint64_t index;             /* of the state after the command */
     uint64_t original_index;    /* of a resent request: when it was applied; otherwise 0 */
     bool created, changed;      /* changed false: nothing had to be done */
+    bool needs_worker;          /* Child request: refused only because its key is asleep */
     struct child_record *child; /* as it is now, even if refused; a reference, or NULL */
     struct node_record *node;
     struct token_record *token;

@@ -177,6 +177,8 @@ static void count_key(struct key_table *table, const struct key_record *key, boo
         inboxes_count(table->inboxes, table->head->workload, key->name, key->inbox, one_more);
     size = stored_state_size(key_table_stored(table, key));
     table->state_bytes = one_more ? table->state_bytes + size : table->state_bytes - size;
+    size = saved_files_current(key->files).size_bytes;
+    table->file_bytes = one_more ? table->file_bytes + size : table->file_bytes - size;
     if (key->rare != NULL)
         blobs_count_parameters(table->blobs, PARAMETERS_OF(key->rare), one_more ? 1 : -1);
     claims_count(table->claims, key->name, NULL, key->data, one_more);

@@ -35,6 +35,7 @@ struct key_table {
     GTree *by_home;      /* a name_set for each node and agent id to which keys are bound */
     GHashTable *blobs;   /* see blobs_count_parameters */
     uint64_t state_bytes, receipt_bytes, version_bytes; /* of the keys */
+    uint64_t file_bytes;                                /* likewise */
     uint64_t expire_ms;                                 /* from the newest spec, or the last one */
 
     /* Only while its service exists: */

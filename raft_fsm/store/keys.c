@@ -102,6 +102,8 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
     totals->receipt_bytes = one_more ? totals->receipt_bytes + size : totals->receipt_bytes - size;
     size = saved_files_state_bytes(child->files);
     totals->version_bytes = one_more ? totals->version_bytes + size : totals->version_bytes - size;
+    size = saved_files_current(child->files).size_bytes;
+    totals->file_bytes = one_more ? totals->file_bytes + size : totals->file_bytes - size;
     if (!child_is_asleep(child)) {
         if (child_is_temporary_key(child)) return; /* it counts for no limit */
         totals->awake += step;
@@ -436,26 +438,117 @@ struct record_walk walk_last_keys(const struct state *state, const char *service
     return walk;
 }
 
+/* Walks over children and sleepers together, in the order of names. */
+struct merged_walk {
+    struct record_walk children, keys;
+    const struct child_record *child; /* the next of each; NULL at the end */
+    const struct key_record *key;
+};
+
+static struct merged_walk merge_walks(struct record_walk children, struct record_walk keys)
+{
+    struct merged_walk walk = {.children = children, .keys = keys};
+    walk.child = children.next(&walk.children);
+    walk.key = keys.next(&walk.keys);
+    return walk;
+}
+
+static bool is_at_child(const struct merged_walk *walk)
+{
+    return walk->child != NULL &&
+           (walk->key == NULL || strcmp(walk->child->name, walk->key->name) < 0);
+}
+
+/* NULL at the end. */
+static const char *current_name(const struct merged_walk *walk)
+{
+    if (is_at_child(walk)) return walk->child->name;
+    return walk->key != NULL ? walk->key->name : NULL;
+}
+
+/* For child_unref. */
+static struct child_record *current_child(const struct state *state, const struct merged_walk *walk)
+{
+    return is_at_child(walk) ? child_ref(walk->child) : key_as_child(state, walk->key);
+}
+
+static void advance(struct merged_walk *walk)
+{
+    if (is_at_child(walk)) {
+        walk->child = walk->children.next(&walk->children);
+        return;
+    }
+    /* After its service was created again, the key's former process may still be stopping. */
+    if (walk->child != NULL && strcmp(walk->child->name, walk->key->name) == 0)
+        walk->child = walk->children.next(&walk->children);
+    walk->key = walk->keys.next(&walk->keys);
+}
+
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
                               size_t limit)
 {
+    g_autofree char *cursor = g_strdup(after);
+    return state_service_search(state, service, "", &cursor, limit);
+}
+
+GPtrArray *state_service_search(const struct state *state, const char *service, const char *part,
+                                char **after, size_t limit)
+{
     GPtrArray *page = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
-    struct record_walk children = walk_service_children(state, service, after);
-    struct record_walk keys = walk_sleepers(state, service, after);
-    const struct child_record *child = children.next(&children);
-    const struct key_record *key = keys.next(&keys);
-    while (page->len < limit && (child != NULL || key != NULL)) {
-        if (key == NULL || (child != NULL && strcmp(child->name, key->name) < 0)) {
-            g_ptr_array_add(page, child_ref(child));
-            child = children.next(&children);
-            continue;
+    struct merged_walk walk = merge_walks(walk_service_children(state, service, *after),
+                                          walk_sleepers(state, service, *after));
+    const char *name = NULL;
+    for (size_t examined = 0; examined < limit; examined++) {
+        name = current_name(&walk);
+        if (name == NULL) break;
+        if (key_name_contains(name, part)) g_ptr_array_add(page, current_child(state, &walk));
+        advance(&walk);
+    }
+    string_set(after, name);
+    return page;
+}
+
+static int compare_key_records(const void *first, const void *second)
+{
+    const struct key_record *const *left = first, *const *right = second;
+    return strcmp((*left)->name, (*right)->name);
+}
+
+GPtrArray *state_children_page(const struct state *state, const GPtrArray *services,
+                               const char *after, size_t limit)
+{
+    /* The keys of one service are adjacent, so the first of each decides the order of all. */
+    g_autoptr(GPtrArray) firsts = g_ptr_array_new();
+    EACH_POINTER (const char, service, services) {
+        struct record_walk keys = walk_sleepers(state, service, after);
+        const struct key_record *first = keys.next(&keys);
+        if (first != NULL) g_ptr_array_add(firsts, (void *)first);
+    }
+    g_ptr_array_sort(firsts, compare_key_records);
+    GPtrArray *page = g_ptr_array_new_with_free_func((GDestroyNotify)child_unref);
+    struct merged_walk walk = {.children = walk_children(state, after)};
+    walk.child = walk.children.next(&walk.children);
+    for (guint begun = 0; page->len < limit; advance(&walk)) {
+        if (walk.key == NULL && begun < firsts->len) {
+            const struct key_record *first = firsts->pdata[begun];
+            begun++;
+            walk.keys =
+                walk_sleepers(state, table_of_key(state, first->name)->head->workload, after);
+            walk.key = walk.keys.next(&walk.keys);
         }
-        g_ptr_array_add(page, key_as_child(state, key));
-        /* After its service was created again, the key's former process may still be stopping. */
-        if (child != NULL && strcmp(child->name, key->name) == 0) child = children.next(&children);
-        key = keys.next(&keys);
+        if (current_name(&walk) == NULL) break;
+        g_ptr_array_add(page, current_child(state, &walk));
     }
     return page;
+}
+
+bool key_name_contains(const char *name, const char *part)
+{
+    const char *key = key_name_key(name) ?: name;
+    size_t length = strlen(part);
+    for (; *key != '\0'; key++)
+        if (g_ascii_strncasecmp(key, part, length) == 0) return true;
+    return length == 0;
 }
 
 struct key_totals state_key_totals(const struct state *state, const char *service)
@@ -467,6 +560,7 @@ struct key_totals state_key_totals(const struct state *state, const char *servic
     totals.state_bytes += table->state_bytes;
     totals.receipt_bytes += table->receipt_bytes;
     totals.version_bytes += table->version_bytes;
+    totals.file_bytes += table->file_bytes;
     return totals;
 }
 
@@ -508,6 +602,7 @@ static const char *check_table(const struct state *state, const struct key_table
             restoring += worker->rare->restore->id == table->head->restore->id;
         counted.state_bytes += stored_state_size(worker->stored);
         counted.receipt_bytes += stored_state_receipt_bytes(worker->stored);
+        counted.file_bytes += saved_files_current(worker->files).size_bytes;
     }
     EACH_KEY (key, walk_sleepers(state, service->name, NULL)) {
         if (state_removed_key(state, key->name) != NULL) return "a removed key is asleep";
@@ -515,6 +610,7 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.asleep += 1;
         counted.state_bytes += stored_state_size(key_table_stored(table, key));
         counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
+        counted.file_bytes += saved_files_current(key->files).size_bytes;
         if (key->rare == NULL) continue;
         g_autoptr(child_scope) sleeper = key_as_child(state, key);
         const char *broken = child_check_invariants(sleeper);
@@ -525,7 +621,7 @@ static const char *check_table(const struct state *state, const struct key_table
         counted.receipt_bytes += stored_state_receipt_bytes(key->stored);
     struct key_totals totals = state_key_totals(state, service->name);
     if (totals.awake != counted.awake || totals.asleep != counted.asleep ||
-        totals.state_bytes != counted.state_bytes ||
+        totals.state_bytes != counted.state_bytes || totals.file_bytes != counted.file_bytes ||
         totals.receipt_bytes != counted.receipt_bytes || table->places.holders != holders)
         return "the totals of a service's keys are wrong";
     if (table->head->restore != NULL && table->head->restore->waiting != restoring)

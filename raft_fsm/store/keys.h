@@ -40,6 +40,8 @@ struct key_record {
 };
 /* The part of its name after the service. */
 const char *key_text(const struct key_record *key);
+/* Whether that part of a name contains `part`, in any case of ASCII letters. */
+bool key_name_contains(const char *name, const char *part);
 /* Why its last run failed, or NULL if it did not. */
 const char *key_failure(const struct key_record *key);
 
@@ -77,12 +79,21 @@ struct record_walk walk_last_keys(const struct state *state, const char *service
  * the order of names from the first after `after` (NULL: all). The caller unrefs the array. */
 GPtrArray *state_service_page(const struct state *state, const char *service, const char *after,
                               size_t limit);
+/* Examines the next `limit` of those names after `*after`, and returns only the children for which
+ * key_name_contains holds. Replaces `*after`, for g_free, with the last name
+ * that it has examined, or with NULL if none is left. */
+GPtrArray *state_service_search(const struct state *state, const char *service, const char *part,
+                                char **after, size_t limit);
+/* Like state_service_page, for all children and the sleepers of the named `services`. */
+GPtrArray *state_children_page(const struct state *state, const GPtrArray *services,
+                               const char *after, size_t limit);
 
 /* Running totals, without workers that are being removed. All are 0 for any other name. */
 struct key_totals {
     uint32_t awake, asleep;
     uint64_t state_bytes, receipt_bytes; /* of both */
     uint64_t version_bytes;              /* likewise: see saved_files_state_bytes */
+    uint64_t file_bytes;                 /* likewise, in their newest versions */
 };
 struct key_totals state_key_totals(const struct state *state, const char *service);
 /* How many sleepers of the service have a data location, files or a valid copy on the node. */

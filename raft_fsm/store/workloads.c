@@ -537,7 +537,8 @@ struct service_counts state_service_counts(const struct state *state,
                                     .outdated = totals.outdated,
                                     .unknown = totals.unknown,
                                     .sleeping = keys.asleep,
-                                    .state_bytes = keys.state_bytes};
+                                    .state_bytes = keys.state_bytes,
+                                    .file_bytes = keys.file_bytes};
     for (struct node_cursor at = {0}; unpacked != NULL && state_next_node(state, &at);)
         counts.count += per_node_wants(state, unpacked, at.node);
     counts.count += totals.workers - totals.workers_in_transit;

@@ -91,8 +91,8 @@ bool worker_is_in_transit(const struct child_record *child);
 /* See the fields of the same names of Service in api.proto. */
 struct service_counts {
     uint32_t count, replicas, ready, outdated, surplus, sleeping;
-    uint32_t unknown; /* replicas in that state */
-    uint64_t state_bytes;
+    uint32_t unknown;                 /* replicas in that state */
+    uint64_t state_bytes, file_bytes; /* of its keys */
 };
 /* Visits the replicas, unless they are workers, and the nodes for a per-node service. */
 struct service_counts state_service_counts(const struct state *state,

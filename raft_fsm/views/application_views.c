@@ -69,6 +69,7 @@ Brood__Service *workload_describe(const struct state *state, const struct worklo
     MESSAGE_SET(shown, on_demand, wanted->count == COUNT_ON_DEMAND);
     MESSAGE_SET(shown, sleeping, counts.sleeping);
     MESSAGE_SET(shown, state_bytes, counts.state_bytes);
+    MESSAGE_SET(shown, data_bytes, counts.state_bytes + counts.file_bytes);
     MESSAGE_SET(shown, single, wanted->count == COUNT_SINGLE);
     MESSAGE_SET(shown, deployed, workload->deployed);
     MESSAGE_SET(shown, replicas, counts.replicas);

@@ -209,11 +209,6 @@ def skip_part(reason):
     print(f"SKIPPED {reason}", flush=True)
 
 
-def found_known_fault(name):
-    """Lets the search count a fault that is expected until it is fixed."""
-    print(f"KNOWN FAULT {name}", flush=True)
-
-
 def violated(text):
     """Fails the test for something that must never happen. Neither `wait_until` nor the gate will
     try again."""

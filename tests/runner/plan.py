@@ -74,8 +74,7 @@ class Plan:
                 return False
             failures[0].sections.append(("not repeated", obstacle or "too many tests have failed"))
         if run in self.first_failures and any(report.skipped for report in reports):
-            if not any(hasattr(report, "wasxfail") for report in reports):
-                reports[:] = failures = self.first_failures[run]  # a skip proves nothing
+            reports[:] = failures = self.first_failures[run]  # a skip proves nothing
         if failures:
             self.failed.append(run)
         elif all(report.passed for report in reports):

@@ -2,7 +2,6 @@
 
 import collections
 import random
-import re
 import time
 import typing
 
@@ -63,7 +62,6 @@ class Search:
         self.activity_of = {}  # the name, by each Job that has started
         self.not_before = dict.fromkeys(ACTIVITIES, 0)
         self.started, self.ended = collections.Counter(), collections.Counter()  # by activity
-        self.known_faults = collections.defaultdict(list)  # of Run, by name
 
     def draw(self, activity, items):
         """Yields jobs. Each test has its turn before any has another."""
@@ -100,8 +98,6 @@ class Search:
             self.skipped.add(run.item)
         else:
             self.ended[name] += 1
-        for fault in re.findall(r"^KNOWN FAULT (.*)", reports[-1].capstdout, re.M):
-            self.known_faults[fault].append(run)
         if any(report.failed for report in reports):
             self.failed.append(run)
             # At once, so that one can look at it while the search goes on.
@@ -121,9 +117,6 @@ class Search:
         terminal.write_sep("=", "search")
         for name in ACTIVITIES:
             terminal.write_line(f"{self.ended[name]:6} runs: {name}", yellow=not self.ended[name])
-        for name, runs in sorted(self.known_faults.items()):
-            flags = " ".join(runs[0].variant.flags)
-            terminal.write_line(f"known fault {name}: {len(runs)} times, first with {flags}")
         for run in self.failed:
             terminal.write_line(f"to repeat a failure: pytest-3 {run}", red=True)
         if self.failed:

@@ -16,7 +16,6 @@ class Property(enum.Enum):
 class Violation(Exception):
     def __init__(self, broken, evidence):
         super().__init__(f"{broken.value}: {evidence}")
-        self.broken, self.evidence = broken, str(evidence)
 
 
 def require(condition, broken, evidence):

@@ -165,13 +165,6 @@ class Service:
         """These keys serve the current release, and have each of their notes once."""
         at_once(self.audit_key, keys)
 
-    def check_readable_keys(self):
-        """After a fault, some keys may not respond. The others must have lost nothing."""
-        keys = list(self.notes)
-        for key, response in zip(keys, at_once(lambda key: self.send(key, READ, 10), keys)):
-            if response.status == 200 and (lost := self.notes[key] - {*response.json["notes"]}):
-                raise Violation(Property.RETENTION, f"{self.name}/{key} has lost {len(lost)} notes")
-
     def audit_key(self, key):
         name = f"{self.name}/{key}"
         deadline = time.monotonic() + PATIENCE_S * self.fleet.slow

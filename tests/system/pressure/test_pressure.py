@@ -3,23 +3,21 @@ slow starts, handlers that run long or fail, full disks and inboxes, bad release
 sleep. properties.py says what must hold. tests/README.md says how to extend it."""
 
 import random
-import tempfile
 
 import pytest
 
-from tests.lib.harness import found_known_fault, violated
+from tests.lib.harness import violated
 from tests.system.pressure import operations
 from tests.system.pressure.cluster import Cluster
 from tests.system.pressure.commands import Command
-from tests.system.pressure.known_faults import KNOWN_FAULTS, explanation
 from tests.system.pressure.loads import Load
-from tests.system.pressure.properties import Property, Violation
+from tests.system.pressure.properties import Violation
 from tests.system.pressure.setting import MIB, ROOM, SITE, Setting, draw_setting
 from tests.system.product.fleet import new_fleet
 
 pytestmark = pytest.mark.timeout(900)
 
-STEPS, ATTEMPTS = 8, 3
+STEPS = 8
 WEIGHTS = {
     Load: 24,
     Command: 12,
@@ -69,56 +67,21 @@ EXAMPLES = {
 }
 
 
-class KnownFaultOccurs(Exception):
-    pass
-
-
-def take_step(cluster, step):
-    """Returns the Violation, if there is one."""
-    cluster.fleet.note(f"\n# {step}")
-    try:
-        step.perform(cluster)
-        cluster.service.audit(cluster.residents)
-        cluster.neighbour.audit(cluster.neighbours)
-    except Violation as violation:
-        cluster.fleet.note(f"# {violation}")
-        return violation
-    return None
-
-
-def audit_after_fault(cluster, step, violation):
-    """A known fault that makes keys fail must not hide a loss, so the operator lifts the limits,
-    and looks. Messages that were only waiting for a place must then arrive."""
-    service = cluster.service
-    cluster.neighbour.check_readable_keys()
-    if violation.broken == Property.RETENTION:
-        return
-    service.setting = Setting(cluster.setting.kind)
-    service.apply([service.entry(service.version, "")], "--force", "--timeout=20s")
-    service.check_readable_keys()
-    if isinstance(step, Load) and step.action in ("visit", "slow"):
-        service.audit(list(service.promised))
-
-
 def take_steps(options, directory, setting, *steps):
-    """Returns the names of the known faults that have occurred, and fails at any other violation.
-    Most faults leave the service unusable, and so end the sequence."""
     print(f"# {setting}")
-    found = []
     with new_fleet(options, directory, setting.machine_disk) as fleet:
         cluster = Cluster(fleet, setting)
         cluster.set_up()
         for step in steps:
-            if (violation := take_step(cluster, step)) is None:
-                continue
-            if (name := explanation(violation, setting, step)) is None:
+            fleet.note(f"\n# {step}")
+            try:
+                step.perform(cluster)
+                cluster.service.audit(cluster.residents)
+                cluster.neighbour.audit(cluster.neighbours)
+            except Violation as violation:
+                fleet.note(f"# {violation}")
                 status = cluster.admin.inspect("status")
                 violated(f"{violation}\n{step}\n{setting}\n{status.stdout}{status.stderr}")
-            found.append(name)
-            if violation.broken != Property.SLEEP:
-                audit_after_fault(cluster, step, violation)
-                break
-    return found
 
 
 @pytest.mark.search
@@ -127,22 +90,9 @@ def test_random_pressure_breaks_no_property(options, directory):
     setting = draw_setting(dice)
     kinds = dice.choices(list(WEIGHTS), WEIGHTS.values(), k=STEPS)
     steps = [step for kind in kinds if (step := kind.draw(dice, setting))]
-    for name in take_steps(options, directory, setting, *steps):
-        found_known_fault(name)
+    take_steps(options, directory, setting, *steps)
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_the_example_breaks_no_property(options, directory, name):
-    for fault in take_steps(options, directory, *EXAMPLES[name]):
-        assert KNOWN_FAULTS[fault].broken == {Property.SLEEP}, f"{fault} has ended the example"
-
-
-@pytest.mark.xfail(strict=True, raises=KnownFaultOccurs, reason="a known fault")
-@pytest.mark.parametrize("name", KNOWN_FAULTS)
-def test_the_fault_is_fixed(options, name):
-    """Some examples have to win a race, so one attempt without the fault proves nothing."""
-    for _ in range(ATTEMPTS):
-        if name in take_steps(
-            options, tempfile.mkdtemp(prefix="brood-"), *KNOWN_FAULTS[name].example
-        ):
-            raise KnownFaultOccurs
+    take_steps(options, directory, *EXAMPLES[name])

@@ -36,7 +36,6 @@ SERVICE = {
     "on_demand": {"key_pattern": ".+"},
 }
 AWAKE, ASLEEP, DELETED = "awake", "asleep", "deleted"
-REFUSED = "'{}' is asleep; run 'brood start room/"
 IN_USE = "'{}' may still use its files"
 
 # The command: its arguments, the text that it prints if the worker is awake and if it is asleep,
@@ -49,14 +48,14 @@ WORKS = {
     "files put": ("{} {file} --replace", "{}: files stored", "{}: files stored", None),
     "files restore": ("{} {version}", "{}: ", "{}: ", None),
     "child inbox": ("{} --retry all", "{}: 0 messages", "{}: 0 messages", None),
-    "child move": ("{}", "{}: running", REFUSED, None),
+    "child move": ("{}", "{}: running", "{}: running", AWAKE),
     "child send": ("{} null --timeout 60s", "{}: sent", "{}: sent", AWAKE),
-    "child signal": ("{} HUP", "{}: SIGHUP sent", REFUSED, None),
+    "child signal": ("{} HUP", "{}: SIGHUP sent", "{}: SIGHUP sent", AWAKE),
     "state rm": ("{}", "{}: state deleted", "{}: state deleted", None),
     "state set": ("{} 7", "{}: state replaced", "{}: state replaced", None),
     "state show": ("{}", "7", "7", None),
     "events": ("{}", "{}", "{}", None),
-    "exec": ("{} --no-stdin -- printenv BROOD_NAME", "{}", REFUSED, None),
+    "exec": ("{} --no-stdin -- printenv BROOD_NAME", "{}", "{}", AWAKE),
     "job dismiss": ("{}", "{}: dismissed", "{}: dismissed", None),
     "job runs": ("{}", "RUN", "RUN", None),
     "logs": ("{}", "started", "started", None),
@@ -65,7 +64,7 @@ WORKS = {
     "name show": ("{}", "{}", "{}", None),
     "node data rm": ("{node} {}", IN_USE, IN_USE, None),
     "ps": ("{}", "{}  running", "{}  asleep", None),
-    "reload": ("{}", "{}: reloaded", REFUSED, None),
+    "reload": ("{}", "{}: reloaded", "{}: reloaded", AWAKE),
     "restart": ("{}", "{}: running", "{}: asleep", None),
     "rm": ("{} --purge", "{}: removed", "{}: removed", DELETED),
     "show": ("{}", "{}\nstate         running", "{}\nstate         asleep", None),
@@ -143,15 +142,16 @@ def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, conditio
         prepare()
         expected = if_awake if condition == AWAKE else if_asleep
         done = run(command, arguments)
-        assert (done.returncode != 0) == (expected in (REFUSED, IN_USE)), done
+        assert (done.returncode != 0) == (expected == IN_USE), done
         assert expected.format(name) in done.stdout + done.stderr, done
         assert present_condition() == (afterwards or condition), done
     for command, arguments in REFUSES.items():
         done = run(command, arguments)
         assert done.returncode != 0 and name in done.stderr, done
-    for command in ("ps room", "ps room -o wide", "ps room -o name", "events room"):
-        assert name in run(command, "").stdout
-    assert (name in run("logs room", "").stdout) == (condition == AWAKE)
+    lists = ("ps room", "ps room -o wide", "ps room -o name", "ps --prefix ro", "ps --prefix room/a")
+    for command in (*lists, "events room", "logs room"):
+        assert name in run(command, "").stdout, command
+    assert "on demand: " in run("ps --application room", "").stdout
     assert name in run("complete show room/a", "").stdout
     assert present_condition() == condition
 
