@@ -216,6 +216,13 @@ def restart_and_stop_a_key(model, dice):
     yield Step(brood("stop", str(target)), avoids=[str(target)])
 
 
+@operation(Kind.KEYS, "exec")
+def exec_in_a_sleeping_key(model, dice):
+    target = Target(dice.choice(SAVED), "sleeper1")
+    command = brood("exec", str(target), "--", "printenv", "BROOD_KEY")
+    yield Step(call("expect_output", command, target.key), avoids=[str(target)])
+
+
 @operation(Kind.KEYS, "state set", "state rm")
 def replace_a_state(model, dice):
     for count in dice.randrange(1000), None:
