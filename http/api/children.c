@@ -487,7 +487,8 @@ static void act(struct request *request, Brood__ChildRequest__Kind kind,
     command.kind = kind;
     command.has_force = command.force = force;
     if (body != NULL) message_borrow_fields(&command.base, body);
-    if (request->route->needs_worker && key_name_key(command.name) != NULL)
+    bool is_key = key_name_key(command.name) != NULL;
+    if (is_key && request->route->needs_worker && request->caller.denial == NULL)
         act_on_worker(request, &command);
     else write_action(request, &command);
 }
