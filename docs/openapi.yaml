@@ -6256,7 +6256,7 @@ components:
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "data_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -6266,6 +6266,7 @@ components:
         on_demand: {"type": "boolean"}
         sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
+        data_bytes: {"type": "integer", "format": "int64", "description": "The total size of the saved files and the stored states of its keys, without earlier versions."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
@@ -7331,7 +7332,7 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "data_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -7341,6 +7342,7 @@ components:
         on_demand: {"type": "boolean"}
         sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
+        data_bytes: {"type": "integer", "format": "int64", "description": "The total size of the saved files and the stored states of its keys, without earlier versions."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
@@ -8081,7 +8083,7 @@ components:
     Worker:
       type: "object"
       description: "A key of an on-demand service (docs/guides/on-demand.md). It does not include the stored state."
-      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url", "inbox"]
+      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "data_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url", "inbox"]
       properties:
         key: {"type": "string"}
         service: {"type": "string"}
@@ -8093,6 +8095,7 @@ components:
         address: {"type": "string", "nullable": true, "description": "null while it is asleep."}
         ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The size of its stored state."}
+        data_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The size of its saved files and its stored state. null if it has local files, which only their node can measure."}
         alarm_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its alarm is due."}
         slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
         create_index: {"type": "integer", "format": "int64"}

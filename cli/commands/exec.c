@@ -13,8 +13,9 @@
 #include <unistd.h>
 
 #define CONNECT_MS 10000
-#define RESPONSE_MS 70000 /* longer than the server waits for the leader, a worker and the agent   \
-                           */
+#define RESPONSE_MS                                                                                \
+    70000 /* longer than the server waits for the leader, a worker and the agent                   \
+           */
 #define INPUT_BYTES (64 * 1024)
 #define EXIT_SIGNALLED 128
 

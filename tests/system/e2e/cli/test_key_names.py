@@ -148,7 +148,13 @@ def test_every_command_takes_and_prints_the_name_of_a_key(cluster, key, conditio
     for command, arguments in REFUSES.items():
         done = run(command, arguments)
         assert done.returncode != 0 and name in done.stderr, done
-    lists = ("ps room", "ps room -o wide", "ps room -o name", "ps --prefix ro", "ps --prefix room/a")
+    lists = (
+        "ps room",
+        "ps room -o wide",
+        "ps room -o name",
+        "ps --prefix ro",
+        "ps --prefix room/a",
+    )
     for command in (*lists, "events room", "logs room"):
         assert name in run(command, "").stdout, command
     assert "on demand: " in run("ps --application room", "").stdout
