@@ -236,7 +236,8 @@ void log_source_seek_place(struct log_source *source, const struct state *state,
 
 void log_source_skip(struct log_source *source, uint64_t index)
 {
-    source->epoch = MAX(source->epoch, index);
+    /* This may precede `created`: the command that creates a key also begins its first epoch. */
+    source->epoch = MAX(index, source->query->first_epoch);
 }
 
 bool log_source_has_read(const struct log_source *source, uint64_t epoch)

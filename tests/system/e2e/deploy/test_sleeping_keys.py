@@ -71,7 +71,7 @@ def test_only_a_request_that_can_succeed_wakes_a_key(cluster):
     assert cluster.child("room/ann")["epoch"] in (0, None)
 
     assert cluster.request("POST", ann + "/signal", signal, follower, operator).status == 200
-    wait_asleep(cluster, "ann")
+    wait_asleep(cluster, 1)
     assert "no node other than" in cluster.api("POST", ann + "/move", {}, 409)["detail"]
     assert cluster.api("GET", path("ann"))["asleep"]
     # It lasts longer than the key may be idle.
