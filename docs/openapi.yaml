@@ -632,12 +632,16 @@ paths:
           schema: {"type": "string"}
         - name: state
           in: query
-          description: "Only children in this state. `asleep` needs `service`."
+          description: "Only children in this state. `asleep` needs `service` or `prefix`."
           schema: {"type": "string", "enum": ["pending", "starting", "running", "stopping", "stopped", "completed", "backoff", "failed", "lost", "unknown", "scheduled", "asleep"]}
         - name: prefix
           in: query
-          description: "Only children whose name has this prefix"
+          description: "Only children whose name has this prefix. Like `service`, it includes sleeping keys, unless it is combined with `application`, `group`, `node` or `about`"
           schema: {"type": "string"}
+        - name: keyless
+          in: query
+          description: "Omit the keys of on-demand services"
+          schema: {"type": "boolean"}
         - {"$ref": "#/components/parameters/specs"}
       responses:
         "200":
@@ -655,7 +659,7 @@ paths:
       operationId: searchChildren
       tags: ["children"]
       summary: "Search, count and sort the children"
-      description: "Returns one range of the result, as a table shows it. Sleeping workers are omitted. Each request examines all children, so use `GET /v1/children` to read a whole list."
+      description: "Returns one range of the result, as a table shows it. Sleeping keys are included only with `names`, or with `q`, whose words must then occur in their name or application. Each request examines all children, so use `GET /v1/children` to read a whole list."
       parameters:
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
@@ -819,7 +823,7 @@ paths:
       operationId: moveChild
       tags: ["children"]
       summary: "Move a child: stop it, then start it elsewhere"
-      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its current node cancels the pending move. A replica of a per-node service cannot be moved (409). A child that is bound to its data can be moved only with `rebind`."
+      description: "A replica keeps running, with `move_waits` set, until the availability budget of its service allows the stop. A move to its current node cancels the pending move. A replica of a per-node service cannot be moved (409). A child that is bound to its data can be moved only with `rebind`. A sleeping key is woken first, except for a rebind."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -858,6 +862,7 @@ paths:
       operationId: signalChild
       tags: ["children"]
       summary: "Send a signal to a child’s main process"
+      description: "A sleeping key is woken first."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -890,7 +895,7 @@ paths:
       operationId: reloadChild
       tags: ["children"]
       summary: "Reload a child’s configuration"
-      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/reference/daemons.md)."
+      description: "Runs the spec’s `reload.commands`, then sends `reload.signal`. The reload is done when the child is ready again (docs/reference/daemons.md). A sleeping key is woken first."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "web"}
         - {"$ref": "#/components/parameters/dry_run"}
@@ -1412,7 +1417,7 @@ paths:
       operationId: execCommand
       tags: ["children"]
       summary: "Run a command inside a running child"
-      description: "Upgrades the connection to a WebSocket with the subprotocol `v5.channel.k8s.io`. The first byte of each message is its channel, and at most 1 MiB follows. The client sends standard input on channel 0, a terminal size such as `{\"Width\":80,\"Height\":24}` on 4, and the two bytes 255, 0 to end the input. It receives standard output on 1, standard error on 2, and finally a JSON object on 3. Its `status` is `Success` or `Failure`. A failure has an exit code in `details.causes[0].message`, an explanation in `message`, or both. Without that object, the result is unknown. Closing the connection ends the command. The request has an effect, so do not repeat it automatically."
+      description: "Upgrades the connection to a WebSocket with the subprotocol `v5.channel.k8s.io`. The first byte of each message is its channel, and at most 1 MiB follows. The client sends standard input on channel 0, a terminal size such as `{\"Width\":80,\"Height\":24}` on 4, and the two bytes 255, 0 to end the input. It receives standard output on 1, standard error on 2, and finally a JSON object on 3. Its `status` is `Success` or `Failure`. A failure has an exit code in `details.causes[0].message`, an explanation in `message`, or both. Without that object, the result is unknown. Closing the connection ends the command. The request has an effect, so do not repeat it automatically. A sleeping key is woken first, and stays awake until the command ends."
       x-try-query: "command=true&dry_run=true"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or a service to use one of its replicas", "schema": {"type": "string"}, "example": "web"}
@@ -1959,8 +1964,9 @@ paths:
       operationId: listWorkers
       tags: ["services"]
       summary: "List the keys of an on-demand service"
-      description: "Includes sleeping workers, and wakes none."
+      description: "Includes sleeping keys, and wakes none."
       parameters:
+        - {"name": "q", "in": "query", "description": "Only keys that contain this text. The case of ASCII letters is ignored. One request examines at most 200,000 keys, so a page may be short or empty and still have a `next_cursor`", "schema": {"type": "string"}}
         - {"name": "removed", "in": "query", "description": "If the service has been removed, list the keys that are kept", "schema": {"type": "boolean"}}
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"$ref": "#/components/parameters/limit"}
@@ -4618,7 +4624,7 @@ components:
   schemas:
     SearchResult:
       type: "object"
-      required: ["items", "matches", "children", "expected", "running", "by_state"]
+      required: ["items", "matches", "children", "expected", "running", "by_state", "omits_sleeping_keys"]
       properties:
         items: {"type": "array", "items": {"$ref": "#/components/schemas/ListedChild"}}
         matches: {"type": "integer", "format": "int64", "description": "Children that pass all filters."}
@@ -4626,6 +4632,7 @@ components:
         expected: {"type": "integer", "format": "int64", "description": "Those of `children` that should be running."}
         running: {"type": "integer", "format": "int64", "description": "Those of `children` that are running."}
         by_state: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Children that pass all filters other than `state`."}
+        omits_sleeping_keys: {"type": "boolean", "description": "More keys may match `q`: the search ends once it has found 1,000 sleeping keys, or has examined a million."}
     GroupMembers:
       type: object
       required: ["name", "members", "next_cursor"]
@@ -6218,7 +6225,7 @@ components:
     ListedService:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "data_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -6228,6 +6235,7 @@ components:
         on_demand: {"type": "boolean"}
         sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
+        data_bytes: {"type": "integer", "format": "int64", "description": "The total size of the saved files and the stored states of its keys, without earlier versions."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
@@ -7293,7 +7301,7 @@ components:
     Service:
       type: "object"
       description: "A template, and a number of replicas that run it (docs/guides/services.md)."
-      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
+      required: ["state", "name", "spec", "count", "per_node", "on_demand", "sleeping", "state_bytes", "data_bytes", "update", "desired", "replicas", "ready", "outdated", "surplus", "mixed", "rollout", "ran_well", "create_index", "modify_index", "single", "deployed", "release", "url", "restore", "inbox"]
       properties:
         state: {"type": "string", "enum": ["ready", "degraded", "down", "updating", "mixed", "stopped", "job", "unknown"], "description": "A summary of the other fields (docs/reference/outcomes.md)."}
         name: {"type": "string"}
@@ -7303,6 +7311,7 @@ components:
         on_demand: {"type": "boolean"}
         sleeping: {"type": "integer", "format": "int64", "description": "Workers that sleep. The other numbers do not include them."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The total size of the states that are stored for its workers."}
+        data_bytes: {"type": "integer", "format": "int64", "description": "The total size of the saved files and the stored states of its keys, without earlier versions."}
         update: {"$ref": "#/components/schemas/StoredUpdatePolicy"}
         desired: {"type": "string", "enum": ["running", "stopped"]}
         replicas: {"type": "integer", "format": "int64", "description": "Replicas that exist, without surge replicas and those that are being removed."}
@@ -7986,7 +7995,7 @@ components:
     Worker:
       type: "object"
       description: "A key of an on-demand service (docs/guides/on-demand.md). It does not include the stored state."
-      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url", "inbox"]
+      required: ["key", "service", "name", "asleep", "state", "reason", "node", "address", "ports", "state_bytes", "data_bytes", "alarm_at", "slept_at", "create_index", "parameters", "url", "inbox"]
       properties:
         key: {"type": "string"}
         service: {"type": "string"}
@@ -7998,6 +8007,7 @@ components:
         address: {"type": "string", "nullable": true, "description": "null while it is asleep."}
         ports: {"type": "object", "additionalProperties": {"type": "integer", "format": "int64"}, "description": "Map from label to port number."}
         state_bytes: {"type": "integer", "format": "int64", "description": "The size of its stored state."}
+        data_bytes: {"type": "integer", "format": "int64", "nullable": true, "description": "The size of its saved files and its stored state. null if it has local files, which only their node can measure."}
         alarm_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When its alarm is due."}
         slept_at: {"type": "string", "format": "date-time", "nullable": true, "description": "When it fell asleep; null while it is awake."}
         create_index: {"type": "integer", "format": "int64"}
