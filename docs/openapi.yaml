@@ -1256,6 +1256,7 @@ paths:
       description: "Requires the right `operate`. The ETag is the index of the last write. 404 if no state is stored."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "counter"}
+        - {"name": "version", "in": "query", "description": "A number from the child’s `files.versions`", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
         - {"$ref": "#/components/parameters/If-None-Match-on-read"}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -1384,25 +1385,30 @@ paths:
     get:
       operationId: getChildFiles
       tags: ["children"]
-      summary: "Download the saved files, the stored state and the alarm of a child"
-      description: "Requires the right `operate`. Without `version` or `stale`, a running child saves first, so the archive has everything that it wrote before the request. The ETag is the number of the version. After a failure in the middle, the connection is closed without the last chunk."
+      summary: "Download the data of a child, download one of its saved files, or list them"
+      description: "Requires the right `operate`. Without `version`, `at` or `stale`, a running child saves first, so the response has everything that it wrote before the request. No key is woken. The ETag of a download is the number of the version. After a failure in the middle, the connection is closed without the last chunk."
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
         - {"name": "version", "in": "query", "description": "A number from the child’s `files.versions`", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
+        - {"name": "at", "in": "query", "description": "In place of `version`: the newest version that was saved at or before this time", "schema": {"type": "string", "format": "date-time"}}
+        - {"name": "path", "in": "query", "description": "Send only this file. It is relative to BROOD_DATA_DIR, and no symbolic link is followed", "schema": {"type": "string"}}
+        - {"name": "list", "in": "query", "description": "List the directory `path`, by default the top. Anything but a directory is its own listing. Give the `version` of the first page with each `cursor`", "schema": {"type": "boolean"}}
+        - {"$ref": "#/components/parameters/limit"}
+        - {"$ref": "#/components/parameters/cursor"}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/redirect"}
         - {"$ref": "#/components/parameters/pretty"}
       responses:
         "200":
-          description: "A tar archive, compressed with zstd. If the child has a channel, or the version has a state or an alarm, the first entry is `.brood-state.json`, with the members `state` and `alarm_at` as far as it has them. A file of the child with that name gets a `~` appended (docs/guides/files.md)"
-          content: {"application/zstd": {"schema": {"type": "string", "format": "binary"}}}
+          description: "A tar archive, compressed with zstd. If the child has a channel, or the version has a state or an alarm, the first entry is `.brood-state.json`, with the members `state` and `alarm_at` as far as it has them. A file of the child with that name gets a `~` appended (docs/guides/files.md). With `path`: the bytes of that file, as an attachment. With `list`: its entries, sorted by name"
+          content: {"application/zstd": {"schema": {"type": "string", "format": "binary"}}, "application/octet-stream": {"schema": {"type": "string", "format": "binary"}}, "application/json": {"schema": {"$ref": "#/components/schemas/SavedFilePage"}}}
         "307": {"$ref": "#/components/responses/Redirect"}
         "400": {"$ref": "#/components/responses/BadRequest"}
         "401": {"$ref": "#/components/responses/Unauthorized"}
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The files are local, or the latest changes cannot be saved; `version` selects an earlier state"
+          description: "The files are local, `path` is not a regular file, or the latest changes cannot be saved; `version` selects an earlier state"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "410":
           description: "The version is damaged"
@@ -2159,6 +2165,7 @@ paths:
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "room"}
         - {"name": "key", "in": "path", "required": true, "schema": {"type": "string"}, "example": "lobby"}
+        - {"name": "version", "in": "query", "description": "A number from the child’s `files.versions`", "schema": {"type": "integer", "format": "int64", "minimum": 1}}
         - {"$ref": "#/components/parameters/If-None-Match-on-read"}
         - {"$ref": "#/components/parameters/stale"}
         - {"$ref": "#/components/parameters/min_index"}
@@ -4695,6 +4702,13 @@ components:
     NotModified:
       description: "The record matches If-None-Match. Fields derived from other records do not change its ETag: a node's `drained` and lease, an application's `counts`, a service's `rollout` and numbers of replicas"
   schemas:
+    SavedFilePage:
+      type: "object"
+      required: ["version", "items", "next_cursor"]
+      properties:
+        version: {"type": "integer", "format": "int64", "description": "The version that is listed; 0 if the child has none yet"}
+        items: {"type": "array", "items": {"$ref": "#/components/schemas/SavedFile"}}
+        next_cursor: {"type": "string", "nullable": true}
     SearchResult:
       type: "object"
       required: ["items", "matches", "children", "expected", "running", "by_state"]
@@ -7183,6 +7197,17 @@ components:
       required: ["responses"]
       properties:
         responses: {"type": "array", "items": {"$ref": "#/components/schemas/SaveResponse"}}
+    SavedFile:
+      type: "object"
+      description: "An entry of a directory in a version."
+      required: ["name", "kind", "size_bytes", "mode", "modified_at", "target"]
+      properties:
+        name: {"type": "string", "description": "Bytes that are not UTF-8 are replaced by U+FFFD."}
+        kind: {"type": "string", "enum": ["file", "directory", "link", "fifo"]}
+        size_bytes: {"type": "integer", "format": "int64", "description": "The length of a file, with its holes; otherwise 0."}
+        mode: {"type": "integer", "format": "int64", "description": "The permission bits; 420 is 0644."}
+        modified_at: {"type": "string", "format": "date-time"}
+        target: {"type": "string", "nullable": true, "description": "What a symbolic link points to."}
     Saves:
       type: "object"
       nullable: true

@@ -6,7 +6,6 @@
 #include "lib/base/fail_errno.h"
 #include "lib/base/random.h"
 #include "lib/model/state_document.h"
-#include "lib/pack/unpacker.h"
 #include <errno.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -179,7 +178,8 @@ void version_archive_free(struct version_archive *archive)
 /* ------------------------------------------------------------------ a stored version */
 
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          uint64_t content_id, bool as_base, const char *document, GError **error)
+                          uint64_t content_id, enum unpacker_mode mode, const char *document,
+                          GError **error)
 {
     struct unpacker_options *options = &archive->options;
     if (content_id != 0) {
@@ -187,11 +187,19 @@ bool version_archive_load(struct version_archive *archive, const char *child, ui
         if (archive->chain == NULL) return false;
         options->link_count = archive->chain->count;
     }
-    options->mode = as_base ? UNPACKER_REBASE : UNPACKER_EXPORT;
+    options->mode = mode;
     options->document = archive->document = g_strdup(document);
     options->read_link = object_chain_read;
     options->data = archive->chain;
-    if (!open_sockets(&archive->socket, &options->output, error)) return false;
+    return version_archive_rewind(archive, error);
+}
+
+bool version_archive_rewind(struct version_archive *archive, GError **error)
+{
+    close_socket(&archive->socket); /* an earlier brood-unpack fails at its next write */
+    join_helper(archive, NULL);
+    g_clear_error(&archive->error);
+    if (!open_sockets(&archive->socket, &archive->options.output, error)) return false;
     return start_helper(archive, error);
 }
 

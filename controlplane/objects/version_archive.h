@@ -7,6 +7,7 @@
 #define BROOD_OBJECTS_VERSION_ARCHIVE_H
 
 #include "controlplane/objects/object_store.h"
+#include "lib/pack/unpacker.h"
 #include <stdatomic.h>
 
 struct version_archive;
@@ -18,11 +19,14 @@ void version_archive_cancel(struct version_archive *archive);
 /* Accepts NULL. */
 void version_archive_free(struct version_archive *archive);
 
-/* Begins to merge the objects of a version, into a base or else a tar.zst. The latter begins with
- * the `document` of lib/model/state_document.h, unless that is NULL. Has the errors of
+/* Begins to merge the objects of a version, into the output of `mode`. A tar.zst begins with the
+ * `document` of lib/model/state_document.h, unless that is NULL. Has the errors of
  * object_chain_open. */
 bool version_archive_load(struct version_archive *archive, const char *child, uint64_t files_id,
-                          uint64_t content_id, bool as_base, const char *document, GError **error);
+                          uint64_t content_id, enum unpacker_mode mode, const char *document,
+                          GError **error);
+/* After that: the next version_archive_read begins at the first byte again. */
+bool version_archive_rewind(struct version_archive *archive, GError **error);
 
 /* Begins to make a base of any tar archive, whose files may occupy `max_bytes` in all. With this
  * and the next two functions, ERROR_INVALID and ERROR_TOO_LARGE mean that the archive is refused.

@@ -8,10 +8,12 @@
 #include "http/handling/request_write.h"
 #include "lib/model/json/json.h"
 #include "lib/model/limits.h"
+#include "lib/model/saved_files.h"
 #include "lib/model/stored_state.h"
 #include "raft_fsm/store/access.h"
 #include "raft_fsm/store/keys.h"
 #include "raft_fsm/views/removed_workloads.h"
+#include <inttypes.h>
 
 #define TIMEOUT_DEFAULT_MS 30000
 
@@ -41,13 +43,30 @@ static struct child_record *find_owner(const struct request *request, const stru
     return g_steal_pointer(&child);
 }
 
+static void respond_earlier(struct request *request, const struct child_record *child,
+                            uint64_t number)
+{
+    char *text = saved_files_state(child->files, number);
+    if (text != NULL) response_json(request, MHD_HTTP_OK, text);
+    else if (saved_files_find(child->files, number).number == 0)
+        response_problem(request, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
+                         child->name, number);
+    else
+        response_problem(request, FAULT_NOT_FOUND, "",
+                         "version %" PRIu64 " of '%s' has no stored state", number, child->name);
+}
+
 void states_get(struct request *request)
 {
     struct fault fault;
+    uint64_t number = 0;
+    if (!request_number(request, "version", 1, INT64_MAX, &number)) return;
     g_autoptr(child_scope) child = find_owner(request, request_read_lock(request), &fault);
     request_read_unlock(request);
     if (child == NULL) {
         response_fault(request, &fault);
+    } else if (number != 0 && number != saved_files_current(child->files).number) {
+        respond_earlier(request, child, number);
     } else if (stored_state_text(child->stored) == NULL) {
         response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no stored state", child->name);
     } else {

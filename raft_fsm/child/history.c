@@ -159,6 +159,14 @@ static enum choice choose_by_time(const struct child_record *child, const GArray
     return CHOICE_GONE;
 }
 
+bool child_find_version_at(const struct child_record *child, uint64_t time_ms,
+                           struct version *found, struct fault *fault)
+{
+    g_autoptr(GArray) versions = versions_list(child->files, child->stored, LIMIT_VERSIONS);
+    *found = (struct version){0};
+    return choose_by_time(child, versions, time_ms, found, fault) == CHOICE_FOUND;
+}
+
 static enum choice choose_by_release(const struct child_record *child, const GArray *versions,
                                      uint64_t release, struct version *found, struct fault *fault)
 {

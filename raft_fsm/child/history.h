@@ -46,4 +46,8 @@ bool service_restore_is_due(const struct key_table *table);
 /* Examines the next of them, or returns false. */
 bool service_restore_advance(struct state *state, struct key_table *table);
 
+/* Finds the version that a restore to this time would choose. False with a fault. */
+bool child_find_version_at(const struct child_record *child, uint64_t time_ms,
+                           struct version *found, struct fault *fault);
+
 #endif

@@ -6,6 +6,8 @@
 #include "http/core/thread_state.h"
 #include "lib/client/call.h"
 #include "lib/model/state_document.h"
+#include "lib/pack/entry_stream.h"
+#include "raft_fsm/child/history.h"
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/versions.h"
@@ -43,6 +45,27 @@ void archive_transfer_clear(void *data)
     g_free(transfer->source);
     g_free(transfer->state);
     g_free(transfer->save.error);
+}
+
+char *archive_transfer_read_path(struct request *request)
+{
+    const char *given = request_parameter(request, "path") ?: "";
+    g_auto(GStrv) names = g_strsplit(given, "/", -1);
+    g_autoptr(GString) path = g_string_new(NULL);
+    for (char **name = names; *name != NULL; name++)
+        if (**name != '\0' && !g_str_equal(*name, "."))
+            g_string_append_printf(path, "%s%s", path->len > 0 ? "/" : "", *name);
+    if (path->len == 0) return g_strdup("");
+    g_autoptr(GError) error = NULL;
+    /* Its author means the child's root directory, and would not find the file there. */
+    if (*given == '/')
+        response_problem(request, FAULT_INVALID, "/path",
+                         "the path '%s' must be relative to BROOD_DATA_DIR, without a leading '/'",
+                         printable(given).text);
+    else if (!entry_check(&(struct entry){.type = ENTRY_FILE, .path = path->str}, &error))
+        response_problem(request, FAULT_INVALID, "/path", "%s", error->message);
+    else return g_strdup(path->str);
+    return NULL;
 }
 
 /* ------------------------------------------------------------------ the latest writes */
@@ -189,20 +212,32 @@ static void select_version(struct request *request)
     struct archive_transfer *transfer = request->data;
     g_autoptr(child_scope) child = find_source(request, transfer->source);
     if (child == NULL) return;
+    struct fault fault;
+    if (transfer->at_ms != 0 &&
+        !child_find_version_at(child, transfer->at_ms, &transfer->version, &fault)) {
+        response_fault(request, &fault);
+        return;
+    }
     uint64_t number = transfer->version.number;
     uint64_t recovered = child_backup_version(request_read_lock(request), child);
     request_read_unlock(request);
     take_version(transfer, child, number ?: recovered ?: saved_files_current(child->files).number);
     /* The copy of a service includes the keys that have no data yet. */
-    bool may_be_empty = transfer->as_base && child->is_worker;
+    bool may_be_empty = transfer->mode == UNPACKER_REBASE && child->is_worker;
+    bool reads_entries = transfer->mode == UNPACKER_READ;
     if (number != 0 && transfer->version.number == 0)
         response_problem(request, FAULT_NOT_FOUND, "/version", "'%s' has no version %" PRIu64,
                          child->name, number);
+    else if (number == 0 && reads_entries && !child->spec->saved)
+        response_problem(request, FAULT_CONFLICT, "",
+                         "the files of '%s' are not saved, so only its node has them: use 'brood "
+                         "exec %s -- sh -c \"cat \\$BROOD_DATA_DIR/FILE\"', or set 'files: saved'",
+                         child->name, child->name);
     else if (number == 0 && child->spec->bound)
         response_problem(request, FAULT_CONFLICT, "",
                          "the files of '%s' are not saved: set 'files: saved' in its spec",
                          child->name);
-    else if (transfer->version.number == 0 && !may_be_empty)
+    else if (transfer->version.number == 0 && !may_be_empty && !reads_entries)
         response_problem(request, FAULT_NOT_FOUND, "", "'%s' has no saved files or stored state",
                          child->name);
     else transfer->selected(request);
@@ -215,7 +250,8 @@ void archive_transfer_select(struct request *request, const char *child, uint64_
     transfer->source = g_strdup(child);
     transfer->version.number = number;
     transfer->selected = then;
-    if (number != 0 || request->stale || request->dry_run || request->head) {
+    if (number != 0 || transfer->at_ms != 0 || request->stale || request->dry_run ||
+        request->head) {
         select_version(request);
         return;
     }
@@ -238,11 +274,12 @@ void archive_transfer_load(void *data)
 {
     struct archive_transfer *transfer = data;
     g_autoptr(GError) error = NULL;
-    if (transfer->as_base && transfer->version.content_id == 0) return; /* it needs no object */
+    if (transfer->mode == UNPACKER_REBASE && transfer->version.content_id == 0)
+        return; /* it needs no object */
     g_autofree char *document = NULL;
-    if (transfer->has_document && !transfer->as_base)
+    if (transfer->has_document && transfer->mode == UNPACKER_EXPORT)
         document = state_document_format(transfer->state, transfer->version.alarm_at);
     if (!version_archive_load(transfer->archive, transfer->source, transfer->files_id,
-                              transfer->version.content_id, transfer->as_base, document, &error))
+                              transfer->version.content_id, transfer->mode, document, &error))
         archive_transfer_fail(transfer, error);
 }

@@ -11,7 +11,8 @@
 struct archive_transfer {
     struct inbound inbound; /* only an upload uses more than its `transfer` */
     struct version_archive *archive;
-    bool as_base; /* a stored version is read as that, and not as a tar.zst */
+    enum unpacker_mode mode; /* in which a stored version is read */
+    uint64_t at_ms;          /* unless 0, it selects that version in place of a number */
     /* The stored version that is read, once archive_transfer_select has found it. */
     char *source;
     uint64_t files_id;
@@ -34,6 +35,10 @@ struct archive_transfer {
 void *archive_transfer_begin(struct request *request, size_t size, void (*clear)(void *transfer),
                              struct fault *fault);
 void archive_transfer_clear(void *transfer);
+
+/* Returns the query parameter `path` in the form that an entry has, for g_free. The top directory
+ * is "". NULL after responding with a problem. */
+char *archive_transfer_read_path(struct request *request);
 
 /* Calls `then` once the newest version of `child` has all that its processes wrote before this
  * call. If it cannot have that, responds with 409, which names `field` and ends with `advice`. The

@@ -116,7 +116,7 @@ static struct replacement *replacement_begin(struct request *request)
     struct replacement *replacement =
         archive_transfer_begin(request, sizeof *replacement, replacement_clear, &fault);
     if (replacement != NULL) {
-        replacement->transfer.as_base = true;
+        replacement->transfer.mode = UNPACKER_REBASE;
         replacement->command = message_new(&brood__replace_files__descriptor);
         if (condition != NULL) replacement->command->condition = message_copy(&condition->base);
         if (read_query(request, replacement, &fault)) return replacement;
