@@ -502,6 +502,7 @@ static bool open_http(struct agent *agent, GError **error)
                                            .execs = agent->execs,
                                            .usage = agent->usage,
                                            .saves = agent->saves,
+                                           .data_dir = options->data_dir,
                                            .instance = store_identity(agent->store)->instance,
                                            .directories = agent->directories};
     const char *address = options->http != NULL ? options->http : HTTP_DEFAULT;

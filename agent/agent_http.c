@@ -1,6 +1,7 @@
 #include "agent/agent_http.h"
 #include "agent/logs/log_request.h"
 #include "agent/messages/server_link.h"
+#include "agent/saves/file_receiver.h"
 #include "agent/sleep/wakefulness.h"
 #include "lib/base/message.h"
 #include "lib/base/origin.h"
@@ -28,6 +29,7 @@
 #define TICK_MS 1000
 #define PATH_BEGIN "/v1/children/"
 #define PATH_DATA "/v1/data"
+#define PATH_FILE "/v1/file"
 #define PATH_SAVE "/v1/save"
 #define PATH_USAGE "/v1/usage"
 #define PATH_METRICS "/metrics"
@@ -45,14 +47,15 @@ struct agent_http {
     bool closing;
 };
 
-/* The request in progress on a connection: `log`, `link`, `exec`, `save`, a proxy's that
- * is over, or else PATH_DATA. */
+/* The request in progress on a connection: `log`, `link`, `exec`, `file`, `save`, a proxy's
+ * that is over, or else PATH_DATA. */
 struct pending {
     struct log_request *log;
     bool is_known; /* the child of `log` exists on this node */
     struct server_link *link;
     bool is_taken_over;
     struct exec_session *exec;
+    struct file_receiver *file;
     struct pending **save; /* the data of the save's callback, which may outlast the request */
     char *reader;          /* the client in whose quota it counts; NULL for a link */
     struct agent_http *http;
@@ -300,6 +303,38 @@ static enum MHD_Result begin_save(struct agent_http *http, struct MHD_Connection
     return MHD_YES;
 }
 
+static enum MHD_Result begin_file(struct agent_http *http, struct MHD_Connection *connection,
+                                  const char *method, void **slot)
+{
+    if (!knows_instance(http, connection))
+        return respond_problem(connection, FAULT_FORBIDDEN, "", "the agent is not registered");
+    if (!quota_has_capacity(http->readers, client_name(connection)))
+        return respond_overloaded(connection);
+    const struct file_receiver_options options = {.loop = http->loop,
+                                                  .manager = http->hooks.manager,
+                                                  .data_dir = http->hooks.data_dir,
+                                                  .data = http,
+                                                  .wake = wake};
+    struct fault fault;
+    struct file_receiver *file = file_receiver_new(options, connection, &fault);
+    if (file == NULL) return respond_fault(connection, &fault);
+    *slot = pending_open(http, connection, (struct pending){.file = file});
+    exec_sessions_count(http->hooks.execs, file_receiver_child(file), 1);
+    if (strcmp(method, MHD_HTTP_METHOD_PUT) == 0) return MHD_YES;
+    return respond_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
+}
+
+static enum MHD_Result continue_file(const struct pending *pending,
+                                     struct MHD_Connection *connection, const char *body,
+                                     size_t *body_size)
+{
+    const struct fault *result = file_receiver_take(pending->file, body, *body_size);
+    *body_size = 0;
+    if (result == NULL) return MHD_YES;
+    if (result->code != FAULT_NONE) return respond_fault(connection, result);
+    return respond_text(connection, MHD_HTTP_OK, "text/plain", "ok\n");
+}
+
 static enum MHD_Result respond_usage(const struct agent_http *http,
                                      struct MHD_Connection *connection)
 {
@@ -383,16 +418,19 @@ static enum MHD_Result on_request(void *data, struct MHD_Connection *connection,
 {
     struct agent_http *http = data;
     struct pending *pending = *slot;
-    (void)version, (void)body;
+    (void)version;
     if (http->closing && pending == NULL) return MHD_NO; /* it would suspend the connection */
+    if (pending != NULL && pending->file != NULL && !http->closing)
+        return continue_file(pending, connection, body, body_size);
     if (pending != NULL && pending->log == NULL) return MHD_NO; /* it was ended */
     if (pending != NULL) return continue_logs(pending, connection);
     struct fault fault;
     if (!check_sender(http, connection, path, &fault)) return respond_fault(connection, &fault);
     if (strcmp(path, LINK_PATH) == 0) return begin_link(http, connection, slot);
     if (strcmp(path, ROUTE_PATH) == 0) return admit_proxy(http, connection, slot);
+    if (strcmp(path, PATH_FILE) == 0) return begin_file(http, connection, method, slot);
     if (*body_size > 0) {
-        *body_size = 0; /* no route accepts a body */
+        *body_size = 0; /* no other route accepts a body */
         return MHD_YES;
     }
     if (strcmp(path, PATH_DATA) == 0) return begin_directories(http, connection, method, slot);
@@ -425,6 +463,10 @@ static void on_completed(void *data, struct MHD_Connection *connection, void **s
     else if (pending->link != NULL) server_link_free(pending->link);
     if (pending->reader != NULL) quota_return(http->readers, pending->reader, weight_of(pending));
     if (pending->exec != NULL) exec_session_free(pending->exec);
+    if (pending->file != NULL) {
+        exec_sessions_count(http->hooks.execs, file_receiver_child(pending->file), -1);
+        file_receiver_free(pending->file);
+    }
     if (pending->save != NULL) *pending->save = NULL;
     g_free(pending->reader);
     g_free(pending);
@@ -561,6 +603,7 @@ void agent_http_close(struct agent_http *http)
         if (pending->log != NULL) log_request_end(pending->log);
         else if (pending->link != NULL) server_link_end(pending->link);
         else if (pending->exec != NULL) exec_session_end(pending->exec);
+        else if (pending->file != NULL) file_receiver_end(pending->file);
         else if (pending->suspended != NULL) MHD_resume_connection(pending->suspended);
     }
     http_driver_close(http->driver);

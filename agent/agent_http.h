@@ -9,6 +9,7 @@
  *     GET /v1/usage?name=CHILD&history=0|1
  *     GET /v1/data?instance=ID, and DELETE /v1/data?instance=ID&name=CHILD
  *     POST /v1/save?instance=ID&name=CHILD&epoch=N, which responds once its files are saved
+ *     PUT /v1/file?instance=ID&...: see file_receiver.h. A GET only tells whether it would begin
  *     GET /metrics?workers, and GET /livez
  *
  * `until` leaves out later epochs. With it or `epoch`, what is followed ends when that epoch is
@@ -45,6 +46,7 @@ struct agent_http_hooks {
     struct exec_sessions *execs;
     struct usage *usage;
     struct saves *saves;
+    const char *data_dir;
     const char *instance; /* only its servers know it, which protects the data even without TLS */
     struct child_directories *directories; /* none of its callbacks may follow agent_http_close */
 };

@@ -90,6 +90,7 @@ agent_libagent_a_SOURCES = \
 	agent/local_data/child_directories.c agent/local_data/child_directories.h \
 	agent/local_data/data_directory.c agent/local_data/data_directory.h \
 	agent/local_data/data_watch.c agent/local_data/data_watch.h \
+	agent/local_data/incoming_file.c agent/local_data/incoming_file.h \
 	agent/local_data/owner_change.c agent/local_data/owner_change.h \
 	agent/local_data/tree.c agent/local_data/tree.h \
 	agent/logs/log_file.c agent/logs/log_file.h \
@@ -138,6 +139,7 @@ agent_libagent_a_SOURCES = \
 	agent/saves/file_clone.c agent/saves/file_clone.h \
 	agent/saves/file_index.c agent/saves/file_index.h \
 	agent/saves/file_index_internal.h \
+	agent/saves/file_receiver.c agent/saves/file_receiver.h \
 	agent/saves/file_restore.c agent/saves/file_restore.h \
 	agent/saves/file_spool.c agent/saves/file_spool.h \
 	agent/saves/file_walk.c agent/saves/file_walk.h \

@@ -41,6 +41,7 @@ static const struct spelling aliases[] = {
     {"move", "child move"},
     {"send", "child send"},
     {"signal", "child signal"},
+    {"restore", "files restore"},
     {"api", "cluster api"},
     {"maintenance", "cluster maintenance"},
     {"notify", "cluster notify"},
@@ -94,6 +95,7 @@ static const struct {
     {&call_command, "group", 'g', "--to-group"},
     {&send_command, "group", 'g', "--to-group"},
     {&template_command, "check", 0, "--check-command"},
+    {&files_restore_command, "to", 0, "--at"},
     {&notify_command, "state", 0, "--state-name"},
 };
 

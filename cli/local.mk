@@ -27,6 +27,8 @@ cli_libcli_a_SOURCES = \
 	cli/commands/events.c \
 	cli/commands/exec.c \
 	cli/commands/export.c \
+	cli/commands/copy.c \
+	cli/commands/saved_paths.c cli/commands/saved_paths.h \
 	cli/commands/files.c \
 	cli/commands/restore.c \
 	cli/commands/groups.c \

@@ -4,6 +4,7 @@
 
 #include "cli/command_names.h"
 #include "cli/options/config_file.h"
+#include "cli/resource.h"
 #include "cli/standard_streams.h"
 #include "lib/base/log/log.h"
 #include <stdio.h>
@@ -79,6 +80,19 @@ static int fail_unknown(const struct command *noun, const char *word)
     command_fail(EXIT_USAGE, "unknown command '%s%s%s'; %s", noun->name, gap, word, advice);
     if (noun != &root_command && meant == NULL) print_commands(stderr, noun);
     return EXIT_USAGE;
+}
+
+/* What other tools call the snapshots of a volume are versions here. */
+static int fail_unknown_verb(const struct command *noun, char **word)
+{
+    const char *argument = *command_next_word(word + 1);
+    if (!g_str_equal(noun->name, "cluster snapshot") || argument == NULL ||
+        !resource_is_worker(argument))
+        return fail_unknown(noun, *word);
+    return command_fail(EXIT_USAGE,
+                        "a snapshot is a backup of the whole cluster; for the versions of a key, "
+                        "use 'brood files ls %s'",
+                        argument);
 }
 
 static bool has_word(char *const *words, const char *word)
@@ -188,7 +202,7 @@ static int run_command_line(int argc, char **argv)
         const char *word = *command_next_word(words);
         wants_help = wants_help || has_word(words, "--help") || has_word(words, "-h");
         call.command = command_default(found, words);
-        if (call.command == NULL && word != NULL) return command_finish(fail_unknown(found, word));
+        if (call.command == NULL && word != NULL) return command_finish(fail_unknown_verb(found, command_next_word(words)));
         if (call.command == NULL && !wants_help) return print_noun(found, EXIT_USAGE);
     }
     if (wants_help) return print_help(found);

@@ -1417,8 +1417,8 @@ paths:
     put:
       operationId: putChildFiles
       tags: ["children"]
-      summary: "Replace the saved files, the stored state and the alarm of a child"
-      description: "Makes the archive in the body, or the data of the child `from`, the newest version. The entry `.brood-state.json` becomes the stored state and the alarm; an archive without it leaves the child with neither. The receipts and the inbox of the child stay. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body."
+      summary: "Replace the data of a child, or write one of its files"
+      description: "Makes the archive in the body, or the data of the child `from`, the newest version. The entry `.brood-state.json` becomes the stored state and the alarm; an archive without it leaves the child with neither. The receipts and the inbox of the child stay. Requires the right `deploy`, because a program may execute its files. A key that does not exist is created asleep. A running child saves first, and is then restarted; the version that is replaced is kept for at least a day. `wait` has no effect on a child that is stopped or asleep. If-Match refers to the number of the newest version. A dry run needs no body. With `path`, the body is instead one file, which is written beside the running process: a sleeping key is woken, nothing is restarted, and the response follows the save (docs/reference/storage.md#single-files). Only `file_name`, `executable`, `timeout_ms` (for the start) and `dry_run` apply then."
       x-try-query: "from=room/archive&replace"
       parameters:
         - {"name": "name", "in": "path", "required": true, "description": "A child, or SERVICE/KEY", "schema": {"type": "string"}, "example": "room/archive"}
@@ -1428,6 +1428,9 @@ paths:
         - {"name": "replace", "in": "query", "description": "Upload or copy even if the child already has files or a stored state", "schema": {"type": "boolean"}}
         - {"name": "abandon_data", "in": "query", "description": "Do not save the child’s latest changes first", "schema": {"type": "boolean"}}
         - {"name": "parameters", "in": "query", "description": "The parameters of a new key, as a JSON object", "schema": {"type": "string", "example": "{}"}}
+        - {"name": "path", "in": "query", "description": "Write only this file. It is relative to BROOD_DATA_DIR, and missing directories are created", "schema": {"type": "string"}}
+        - {"name": "file_name", "in": "query", "description": "The name that the file gets if `path` is a directory or ends with a slash", "schema": {"type": "string"}}
+        - {"name": "executable", "in": "query", "description": "With `path`: make the file executable", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/If-Match"}
         - {"$ref": "#/components/parameters/If-None-Match"}
         - {"$ref": "#/components/parameters/wait_for_process"}
@@ -1438,12 +1441,12 @@ paths:
         - {"$ref": "#/components/parameters/pretty"}
       requestBody:
         required: false
-        description: "A tar archive, which may be compressed with gzip, xz or zstd. Any content type is accepted"
+        description: "A tar archive, which may be compressed with gzip, xz or zstd; with `path`, the content of the file. Any content type is accepted"
         content: {"application/octet-stream": {"schema": {"type": "string", "format": "binary"}}}
       responses:
         "200":
-          description: "The child. With `dry_run`: a Step. For the copy of a service: KeysCopied"
-          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}}, "x-alternative-schema": {"$ref": "#/components/schemas/KeysCopied"}}}
+          description: "The child. With `dry_run` or `path`: a Step. For the copy of a service: KeysCopied"
+          content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}, "x-schema-with": {"dry_run": {"$ref": "#/components/schemas/Step"}, "path": {"$ref": "#/components/schemas/Step"}}, "x-alternative-schema": {"$ref": "#/components/schemas/KeysCopied"}}}
         "201":
           description: "The key was created"
           content: {"application/json": {"schema": {"$ref": "#/components/schemas/Child"}}}
@@ -1453,7 +1456,7 @@ paths:
         "403": {"$ref": "#/components/responses/Forbidden"}
         "404": {"$ref": "#/components/responses/NotFound"}
         "409":
-          description: "The child already has data (`exists`), its files are not saved, it gets a state but has no channel, its latest changes cannot be saved, or it cannot reach the state in `wait`"
+          description: "The child already has data (`exists`), its files are not saved, it gets a state but has no channel, its latest changes cannot be saved, or it cannot reach the state in `wait`. With `path`: the child does not run, or the path leads to a symbolic link or a directory"
           content: {"application/problem+json": {"schema": {"$ref": "#/components/schemas/Problem"}}}
         "410":
           description: "The version to copy is damaged"

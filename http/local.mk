@@ -70,6 +70,7 @@ http_libhttp_a_SOURCES = \
 	http/api/objects/agent_objects.c \
 	http/api/objects/archive_transfer.c http/api/objects/archive_transfer.h \
 	http/api/objects/blob_push.c \
+	http/api/objects/file_upload.c http/api/objects/file_upload.h \
 	http/api/objects/files_download.c \
 	http/api/objects/files_replace.c \
 	http/api/objects/keys_copy.c http/api/objects/keys_copy.h \

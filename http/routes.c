@@ -105,7 +105,7 @@ static const struct route rows[] = {
     ROUTE(PUT, CHILD "/files", DEPLOY, CHILD, files_put, .receive = files_receive,
           .goal = GOAL_RUNNING,
           .parameters = {"version", "from", "cursor", "replace", "abandon_data", "parameters", WAIT,
-                         "stable_ms"}),
+                         "stable_ms", "path", "file_name", "executable"}),
     ROUTE(POST, CHILD "/restore", DEPLOY, CHILD, restores_post, WAITS_STABLE(RESTORED)),
     ROUTE_AT(HERE, GET, CHILD "/logs", READ, CHILD, logs_get,
              .parameters = {LOGS, "epoch", "incarnations", "node"}),

@@ -235,13 +235,12 @@ static void prepare(struct exec_session *session, const GPtrArray *command)
         sessions->loop, sessions->launch, sessions->accounts, &request, on_request, session);
 }
 
-static void count_session(const struct exec_session *session, int change)
+void exec_sessions_count(struct exec_sessions *sessions, const char *name, int change)
 {
-    GHashTable *counts = session->sessions->counts;
-    int count = GPOINTER_TO_INT(g_hash_table_lookup(counts, session->name)) + change;
-    if (count == 0) g_hash_table_remove(counts, session->name);
-    else g_hash_table_insert(counts, g_strdup(session->name), GINT_TO_POINTER(count));
-    session->sessions->used(session->name, session->sessions->data);
+    int count = GPOINTER_TO_INT(g_hash_table_lookup(sessions->counts, name)) + change;
+    if (count == 0) g_hash_table_remove(sessions->counts, name);
+    else g_hash_table_insert(sessions->counts, g_strdup(name), GINT_TO_POINTER(count));
+    sessions->used(name, sessions->data);
 }
 
 struct exec_session *exec_session_open(struct exec_sessions *sessions,
@@ -273,7 +272,7 @@ struct exec_session *exec_session_open(struct exec_sessions *sessions,
     MHD_suspend_connection(connection);
     exec_stream_pause(session->stream, true);
     session->name = g_strdup(name);
-    count_session(session, 1);
+    exec_sessions_count(sessions, name, 1);
     prepare(session, command);
     return session;
 }
@@ -284,7 +283,7 @@ void exec_session_end(struct exec_session *session)
     command_launch_free(g_steal_pointer(&session->launch_request));
     exec_process_close(g_steal_pointer(&session->process));
     exec_stream_close(g_steal_pointer(&session->stream));
-    count_session(session, -1);
+    exec_sessions_count(session->sessions, session->name, -1);
     MHD_resume_connection(g_steal_pointer(&session->connection));
 }
 

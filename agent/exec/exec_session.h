@@ -20,6 +20,8 @@ struct exec_sessions *exec_sessions_open(uv_loop_t *loop, const struct manager *
                                          void (*used)(const char *name, void *data), void *data);
 /* All sessions must have been freed. Accepts NULL. */
 void exec_sessions_close(struct exec_sessions *sessions);
+/* Adds 1 or -1 to the child's sessions, for a copy of a file that is to keep it awake too. */
+void exec_sessions_count(struct exec_sessions *sessions, const char *name, int change);
 /* Whether the child has a session. */
 bool exec_sessions_use(const struct exec_sessions *sessions, const char *name);
 

@@ -1,20 +1,20 @@
 /* files: the versions of a child's or key's saved files. */
 #include "cli/command.h"
+#include "cli/commands/saved_paths.h"
 #include "cli/commands/workers.h"
-#include "cli/download_file.h"
 #include "cli/output/show.h"
 #include "cli/output/usage_text.h"
 #include "cli/resource.h"
 #include "cli/wait/wait.h"
 #include "lib/base/each.h"
 #include "lib/base/files/autoclose.h"
-#include "lib/base/files/new_file.h"
 #include "lib/client/client.h"
 #include "lib/model/limits.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -88,9 +88,46 @@ static const struct columns version_columns = {
     .add_row = add_version_row,
 };
 
+static void add_file_row(struct table *table, const void *item)
+{
+    const Brood__SavedFile *file = item;
+    g_autofree char *mode = g_strdup_printf("%03o", file->mode);
+    g_autofree char *size =
+        usage_bytes_text(file->kind == BROOD__SAVED_FILE__KIND__FILE, file->size_bytes);
+    g_autofree char *name =
+        g_strconcat(file->name, file->kind == BROOD__SAVED_FILE__KIND__DIRECTORY ? "/" : "",
+                    file->target != NULL ? " -> " : NULL, file->target, NULL);
+    table_add(table, name);
+    table_add(table, size);
+    table_add(table, time_text(file->modified_at).text);
+    table_add(table, mode);
+}
+
+static const struct columns file_columns = {
+    .type = &brood__saved_file__descriptor,
+    .headings = {"NAME", "SIZE", "MODIFIED", "MODE"},
+    .add_row = add_file_row,
+};
+
+static int list_files(struct api *api, const char *text)
+{
+    saved_path_autoclear struct saved_path saved = {0};
+    int exit_code = saved_path_parse(api, text, &saved);
+    if (exit_code != EXIT_DONE) return exit_code;
+    g_autofree char *path = saved_path_request(api, &saved, true);
+    if (path == NULL) return EXIT_USAGE;
+    return show_list(api, &(struct listing){.path = path, .columns = &file_columns});
+}
+
 static int run_list(const struct invocation *call)
 {
     const char *name = call->arguments[0];
+    if (!saved_path_is_local(name) && !saved_path_has_owner(call->api, name))
+        return list_files(call->api, name);
+    if (saved_version_is_given()) {
+        g_autofree char *top = g_strconcat(name, ":./", NULL);
+        return list_files(call->api, top);
+    }
     int exit_code = resource_strip_kind(call->api, &name);
     if (exit_code != EXIT_DONE) return exit_code;
     g_auto(api_response) response = {0};
@@ -117,64 +154,51 @@ static int run_list(const struct invocation *call)
 
 const struct command files_list_command = {
     .name = "files ls",
-    .summary = "List the versions of a child's or key's files and stored state",
-    .usage = "NAME [OPTION...]",
+    .summary = "List the versions of a child's or key's data, or the files in one",
+    .usage = "NAME[:[DIRECTORY]] [OPTION...]",
     .description = "Lists the versions, newest first. The notes say which one a release began\n"
                    "with, which one a restore has replaced, and which ones the store has lost.\n"
-                   "A sleeping worker is not woken.",
+                   "With a colon, --version or --at, it lists files instead. No key is woken.\n\n"
+                   "  brood files ls wiki/alice\n"
+                   "  brood files ls wiki/alice:\n"
+                   "  brood files ls wiki/alice:pages --at 2h",
     .arguments = {1, 1},
+    .options = {saved_version_options},
     .run = run_list,
 };
 
 /* ---------------------------------------------------------------- downloading */
 
-struct download {
-    struct new_file *file; /* NULL: standard output */
-    GError *error;         /* the first one */
-};
-
-static void on_bytes(const char *bytes, size_t size, void *data)
+/* Whether the file has content that an earlier download cannot have left. */
+static bool has_other_content(const char *path)
 {
-    struct download *download = data;
-    if (download->file == NULL) fwrite(bytes, 1, size, stdout); /* it is checked at the exit */
-    else if (download->error == NULL) new_file_write(download->file, bytes, size, &download->error);
-}
-
-static int download_archive(struct api *api, const char *name, struct download *download)
-{
-    g_autofree char *route = api_path("/v1/children/", name, "/files");
-    g_autofree char *path =
-        api_list_path(route, (struct api_filter[]){{"version", options.version}, {0}});
-    /* A server is silent while the child saves, so its silence is no reason to ask another. */
-    const struct api_request request = {.method = "GET", .path = path, .once = true};
-    g_auto(api_response) response = {0};
-    api_stream(api, &request, on_bytes, download, &response);
-    if (response.exit_code == EXIT_DONE) return EXIT_DONE;
-    if (!response.begun) return api_fail(&response);
-    return command_fail(EXIT_FAILED, "the archive is incomplete: %s", response.error);
+    static const uint8_t zstd_magic[] = {0x28, 0xb5, 0x2f, 0xfd};
+    uint8_t start[sizeof zstd_magic] = {0};
+    if (!g_file_test(path, G_FILE_TEST_IS_REGULAR)) return false;
+    autoclose int file = open(path, O_RDONLY | O_CLOEXEC);
+    return read(file, start, sizeof start) != 0 && memcmp(start, zstd_magic, sizeof start) != 0;
 }
 
 static int run_get(const struct invocation *call)
 {
     const char *name = call->arguments[0], *path = call->arguments[1];
-    struct download download = {0};
     bool to_stdout = g_str_equal(path, "-");
     if (to_stdout && isatty(STDOUT_FILENO))
         return command_fail(EXIT_USAGE, "an archive cannot be written to a terminal");
+    if (!saved_path_is_local(name) && !saved_path_has_owner(call->api, name))
+        return command_fail(EXIT_NOT_FOUND, "'%s' not found; to copy one file, use 'brood cp %s %s'",
+                            name, name, path);
+    if (!to_stdout && has_other_content(path))
+        return command_fail(EXIT_USAGE,
+                            "'%s' exists, and would be replaced by an archive of all files; to copy "
+                            "one file, use 'brood cp %s:FILE %s'",
+                            path, name, path);
     int exit_code = resource_strip_kind(call->api, &name);
     if (exit_code != EXIT_DONE) return exit_code;
-    if (to_stdout) return download_archive(call->api, name, &download);
-
-    download.file = download_file_open(path, &exit_code);
-    if (download.file == NULL) return exit_code;
-    exit_code = download_archive(call->api, name, &download);
-    if (exit_code == EXIT_DONE && download.error == NULL)
-        new_file_keep(g_steal_pointer(&download.file), &download.error);
-    new_file_drop(download.file);
-    g_autoptr(GError) error = download.error;
-    if (exit_code != EXIT_DONE) return exit_code;
-    if (error != NULL)
-        return command_fail(EXIT_FAILED, "cannot save '%s': %s", path, error->message);
+    exit_code = saved_path_download(call->api, &(struct saved_path){.name = (char *)name}, path, 0);
+    if (exit_code != EXIT_DONE || to_stdout) return exit_code;
+    if (output_is_for_people() && !g_str_has_suffix(path, "zst"))
+        fprintf(stderr, "note: '%s' is a tar.zst archive of all files; 'brood cp' copies one\n", path);
     return show_action(name, "download", "files downloaded");
 }
 
@@ -185,12 +209,13 @@ const struct command files_get_command = {
     .description =
         "Writes the files to FILE as a tar archive, compressed with zstd. A running\n"
         "child saves first, so the archive has its latest writes. FILE is replaced only\n"
-        "once the archive is complete. If FILE is -, it goes to standard output.\n"
+        "once the archive is complete, and only if it is such an archive. If FILE is -,\n"
+        "it goes to standard output. 'brood cp' copies a single file.\n"
         "The stored state and the alarm are the entry .brood-state.json.\n\n"
         "  brood files get wiki/alice alice.tar.zst\n"
         "  brood files get wiki/alice - --version 12 | tar -t --zstd",
     .arguments = {2, 2},
-    .options = {version_options},
+    .options = {saved_version_options},
     .run = run_get,
 };
 
@@ -367,8 +392,22 @@ static int copy_keys(struct api *api, const char *name, const struct source *sou
                         totals.refused == 1 ? "key was" : "keys were");
 }
 
+/* No name begins like a path, but a key may contain a colon. */
+static bool means_one_file(struct api *api, const char *source, const char *target)
+{
+    if (strchr("./-", *source) != NULL || strchr("./-", *target) != NULL) return true;
+    bool has_colon = strchr(source, ':') != NULL || strchr(target, ':') != NULL;
+    return has_colon && !saved_path_has_owner(api, source);
+}
+
 static int run_copy(const struct invocation *call)
 {
+    if (means_one_file(call->api, call->arguments[0], call->arguments[1]))
+        return command_fail(EXIT_USAGE,
+                            "'%s' and '%s' are not two children or keys; to copy one file, use "
+                            "'brood cp %s %s'",
+                            call->arguments[0], call->arguments[1], call->arguments[0],
+                            call->arguments[1]);
     struct source source = {.child = call->arguments[0], .version = options.version};
     resource_autoclear struct resource target = {.name = call->arguments[1]};
     int exit_code = resource_strip_kind(call->api, &source.child);

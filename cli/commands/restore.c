@@ -16,7 +16,7 @@ static struct {
 } options;
 
 static const struct cli_option restore_options[] = {
-    {"to", 0, OPTION_TEXT(&options.time, "TIME"),
+    {"at", 0, OPTION_TEXT(&options.time, "TIME"),
      "Return to a time such as 2026-01-31T12:00:00Z, or go back by a duration such as 2h"},
     {"before-release", 0, OPTION_TEXT(&options.release, "RELEASE"),
      "Return to the data with which this release began"},
@@ -48,19 +48,19 @@ static bool read_request(const struct invocation *call, Brood__RestoreRequest *r
     if ((version != NULL) + (options.time != NULL) + (options.release != NULL) +
             (options.undo != NULL) !=
         1) {
-        command_fail(EXIT_USAGE, "give exactly one of VERSION, --to, --before-release and --undo");
+        command_fail(EXIT_USAGE, "give exactly one of VERSION, --at, --before-release and --undo");
         return false;
     }
     if (options.abandon_data) MESSAGE_SET(request, abandon_data, true);
     if (options.time != NULL && options.time[strspn(options.time, "0123456789")] == '\0') {
-        command_fail(EXIT_USAGE, "--to: '%s' has no unit; a version is given without an option",
+        command_fail(EXIT_USAGE, "--at: '%s' has no unit; a version is given without an option",
                      options.time);
         return false;
     }
     if (options.time != NULL) {
         int64_t at_ms = 0;
         api_learn_servers(call->api); /* the response provides the server's time */
-        g_autofree char *time = command_read_time("--to", options.time);
+        g_autofree char *time = command_read_time("--at", options.time);
         if (time == NULL || !human_parse_time(time, &at_ms)) return false;
         MESSAGE_SET(request, at, (uint64_t)at_ms);
     }
@@ -182,7 +182,7 @@ const struct command files_restore_command = {
         "A running process is stopped, saves, and is started again. What is replaced is\n"
         "kept for at least a day. Calls and messages that were sent are not taken back.\n\n"
         "  brood files restore wiki/alice 12\n"
-        "  brood files restore wiki --to 2026-01-31T12:00:00Z --dry-run\n"
+        "  brood files restore wiki --at 2026-01-31T12:00:00Z --dry-run\n"
         "  brood files restore wiki --before-release 7\n"
         "  brood files restore wiki --undo 5120",
     .arguments = {1, 2},

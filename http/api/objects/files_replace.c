@@ -10,6 +10,7 @@
 #include "http/api/children.h"
 #include "http/api/handlers.h"
 #include "http/api/objects/archive_transfer.h"
+#include "http/api/objects/file_upload.h"
 #include "http/api/objects/keys_copy.h"
 #include "http/api/waiting.h"
 #include "http/auth/auth.h"
@@ -337,6 +338,10 @@ static void on_selected(struct request *request)
 /* The request has no body. */
 void files_put(struct request *request)
 {
+    if (file_upload_is_meant(request)) {
+        file_upload_begin(request);
+        return;
+    }
     if (keys_copy_is_meant(request)) {
         keys_copy(request);
         return;
@@ -408,11 +413,18 @@ bool files_receive(struct request *request, struct fault *fault)
     if (!has_body(request)) return true;
     const char *length = request_header(request, MHD_HTTP_HEADER_CONTENT_LENGTH);
     uint64_t max_bytes = find_max_bytes(request);
-    if (length != NULL && !check_body_size(g_ascii_strtoull(length, NULL, 10), max_bytes, fault))
-        return false;
+    uint64_t size = length != NULL ? g_ascii_strtoull(length, NULL, 10) : 0;
+    if (file_upload_is_meant(request) && size > max_bytes)
+        return fault_set(fault, FAULT_TOO_LARGE, "",
+                         "the file is too large: limits.disk allows %" PRIu64 " bytes", max_bytes);
+    if (!check_body_size(size, max_bytes, fault)) return false;
     if (!target_flag(&request->target, "dry_run", &request->dry_run, fault)) return false;
     if (!target_flag(&request->target, "redirect", &request->redirect, fault)) return false;
     if (forward_unless_leader(request)) return true;
+    if (file_upload_is_meant(request)) {
+        file_upload_begin(request);
+        return true;
+    }
     struct replacement *replacement = replacement_begin(request);
     if (replacement == NULL) return true;
     if (!check_command(request, fault)) return false;
