@@ -202,7 +202,7 @@ def restore_figures(bench):
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
             list(pool.map(upload, range(1, RESTORED_KEYS + 1)))
         term = max(metric(cluster, "brood_raft_term"))
-        restores = [seconds_of(lambda: restore("--to", before))]
+        restores = [seconds_of(lambda: restore("--at", before))]
         restores += [seconds_of(undo) for _ in range(ROUNDS - 1)]
         lists = [seconds_of(lambda: list_keys(cluster)) for _ in range(ROUNDS)]
         report("list_10000_keys", median(lists), "s")

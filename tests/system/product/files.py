@@ -92,7 +92,7 @@ class FilesDriver(Driver):
         restore = ["files", "restore", str(target), "--output=json"]
         body = {"at": newest["saved_at"]}
         self.users.replace_notes(target, earlier)
-        reply = self.send([*restore, f"--to={body['at']}"], "POST", restore_path(target), body)
+        reply = self.send([*restore, f"--at={body['at']}"], "POST", restore_path(target), body)
         assert reply.has_succeeded and self.saved_notes(target) == earlier, reply
         body = {"undo": reply.body["id"]}
         self.users.replace_notes(target, later)
@@ -105,6 +105,13 @@ class FilesDriver(Driver):
         reply = self.send(["files", "cp", str(source), str(target)], "PUT", path)
         if reply.has_succeeded:
             self.users.replace_notes(target, notes)
+        return reply
+
+    def copy_file(self, target, size):
+        """The file has only line ends, because any word in a version counts as a note."""
+        reply = self.cli(["cp", "-", f"{target}:copied"], stdin="\n" * size)
+        if reply.has_succeeded:
+            assert self.admin.brood("cp", f"{target}:copied", "-").count("\n") == size
         return reply
 
     def download(self, target, file):

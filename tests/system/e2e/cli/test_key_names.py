@@ -43,6 +43,7 @@ IN_USE = "'{}' may still use its files"
 # and the worker's condition afterwards, if that changes. "{}" stands for the name.
 WORKS = {
     "call": ("{} null --timeout 60s", "7", "7", AWAKE),
+    "cp": ("- {}:note", "{}: standard input copied", "{}: standard input copied", AWAKE),
     "files cp": ("{0} {0} --replace", "{}: files stored", "{}: files stored", None),
     "files get": ("{} {file}", "{}: files downloaded", "{}: files downloaded", None),
     "files ls": ("{}", "VERSION", "VERSION", None),

@@ -119,16 +119,16 @@ def test_a_restore_to_a_time_returns_state_and_files_together_and_repeats_no_cal
     repeatable = {"headers": {"Idempotency-Key": "second"}}
     call(cluster, "ann", "two", **repeatable)
     call(cluster, "bob", "newer")
-    output, _ = restore(cluster, "wiki", "--to", time_of_one)
+    output, _ = restore(cluster, "wiki", "--at", time_of_one)
     assert "1 of 2 keys restored, 1 skipped" in output
     assert call(cluster, "ann") == ["one", "one"]
     call(cluster, "ann", "two", 410, **repeatable)
     assert call(cluster, "bob") == ["newer", "newer"]
 
-    says(cluster, NOT_FOUND, "no data at that time", *RESTORE, "wiki/bob", "--to", time_of_one)
-    says(cluster, NOT_FOUND, "no key of wiki", *RESTORE, "wiki", "--to", "1d")
+    says(cluster, NOT_FOUND, "no data at that time", *RESTORE, "wiki/bob", "--at", time_of_one)
+    says(cluster, NOT_FOUND, "no key of wiki", *RESTORE, "wiki", "--at", "1d")
     says(cluster, NOT_FOUND, "no release 9", *RESTORE, "wiki", "--before-release", "9")
-    says(cluster, FAILED, "future", *RESTORE, "wiki", "--to", "2200-01-01T00:00:00Z")
+    says(cluster, FAILED, "future", *RESTORE, "wiki", "--at", "2200-01-01T00:00:00Z")
     says(cluster, FAILED, "its own versions", *RESTORE, "wiki", "1")
 
 
@@ -186,7 +186,7 @@ def test_a_key_that_cannot_be_restored_fails_the_command_but_not_the_other_keys(
     call(cluster, "bob", "second")  # its first version expires
     call(cluster, "bob", "third")
     cluster.api("PUT", child_path("wiki/ann") + "/state", {"text": "edited"})
-    done = cluster.run(*RESTORE, "wiki", "--to", max(first))
+    done = cluster.run(*RESTORE, "wiki", "--at", max(first))
     assert done.returncode == FAILED and "oldest version of 'wiki/bob'" in done.stderr, done
     assert call_all(cluster, ["ann", "bob"]) == [["first ann"] * 2, ["third"] * 2]
 
@@ -215,13 +215,13 @@ def test_a_restore_to_a_time_gives_a_new_key_nothing_of_the_removed_key_of_its_n
     then = max(versions(cluster, name)[0]["saved_at"] for name in ("wiki/ann", "wiki/bob"))
     check(cluster, DONE, "rm", "wiki/ann")
     call_all(cluster, ["ann", "bob"], "second ")
-    output, _ = restore(cluster, "wiki", "--to", then)
+    output, _ = restore(cluster, "wiki", "--at", then)
     assert "1 of 2 keys restored, 1 skipped" in output
     assert call_all(cluster, ["ann", "bob"]) == [["second ann"] * 2, ["first bob"] * 2]
 
     check(cluster, DONE, "rollback", "wiki/ann")
     call(cluster, "ann", "damaged")
-    restore(cluster, "wiki/ann", "--to", then)
+    restore(cluster, "wiki/ann", "--at", then)
     assert call(cluster, "ann") == ["first ann"] * 2
 
 

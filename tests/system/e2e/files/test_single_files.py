@@ -8,7 +8,9 @@ import urllib.parse
 import pytest
 
 from tests.lib.cluster import child_path
-from tests.system.e2e.cli.test_commands import DONE, check
+from tests.lib.managed import ManagedCluster
+from tests.system.e2e.cli.test_commands import CONFLICT, DONE, NOT_FOUND, USAGE, check
+from tests.system.e2e.deploy.test_pipeline import says
 from tests.system.e2e.files.test_versions import archive, deploy, entry, page_of, put, wait_found
 
 ANN = "wiki/ann"
@@ -79,3 +81,80 @@ def test_the_state_of_any_version_is_read(cluster):
         path = f"{child_path(ANN)}/state?version={version['number']}"
         assert cluster.api("GET", path) == {"count": count}
     assert cluster.get(f"{child_path(ANN)}/state?version=99").status == 404
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_file_is_copied_into_a_sleeping_and_a_running_key_and_is_saved(cluster, tmp_path):
+    deploy(cluster, limits={"disk": "4MiB"})
+    put(cluster, ANN, body=archive({"page": b"one"}, entry("out", tarfile.SYMTYPE, str(tmp_path))))
+    tool, large = tmp_path / "tool", tmp_path / "large"
+    tool.write_text("#!/bin/sh\n")
+    tool.chmod(0o755)
+    large.write_bytes(LARGE)
+    check(cluster, DONE, "cp", str(tool), f"{ANN}:bin/new/")
+    epoch, page = cluster.child(ANN)["epoch"], page_of(cluster, ANN)
+    page.write_text("not saved yet")
+    check(cluster, DONE, "cp", str(large), f"{ANN}:bin")
+    check(cluster, DONE, "cp", str(large), f"{ANN}:bin/large")
+    check(cluster, DONE, "cp", "-", f"{ANN}:a:b", stdin="piped")
+    check(cluster, DONE, "cp", "-", f"{ANN}:empty", stdin="")
+    child = cluster.child(ANN)
+    assert child["epoch"] == epoch
+    saved = {"page": b"not saved yet", "bin/large": LARGE, "a:b": b"piped", "empty": b""}
+    newest = child["files"]["versions"][0]["number"]
+    assert {path: get(cluster, path=path, version=newest).body for path in saved} == saved
+    owners = {path.lstat().st_uid for path in [page.parent, *page.parent.glob("bin/**/*")]}
+    assert len(owners) == 1
+
+    before = listed(cluster)["items"]
+    for path, words in [
+        ("second", "limits.disk"),
+        ("out", "symbolic link"),
+        ("out/escaped", "symbolic link"),
+        ("page/below", "not a directory"),
+        ("../escaped", "not inside"),
+        ("/etc/escaped", "BROOD_DATA_DIR"),
+    ]:
+        done = cluster.run("cp", str(large), f"{ANN}:{path}")
+        assert done.returncode != DONE and words in done.stderr, done
+    assert listed(cluster)["items"] == before and not (tmp_path / "escaped").exists()
+
+    check(cluster, DONE, "stop", ANN)
+    tool.unlink()
+    check(cluster, DONE, "cp", f"{ANN}:bin/new/tool", str(tmp_path))
+    assert tool.read_text() == "#!/bin/sh\n" and os.access(tool, os.X_OK)
+    assert check(cluster, DONE, "cp", f"{ANN}:page", "-", "--version", "1") == "one"
+    assert check(cluster, DONE, "cp", f"{ANN}:a:b", "-", "--at", "0s") == "piped"
+    assert check(cluster, DONE, "files", "ls", f"{ANN}:bin", "-o", "name") == "large\nnew\n"
+    for code, words, line in [
+        (DONE, "out -> /", f"files ls {ANN}:"),
+        (NOT_FOUND, f"brood files ls {ANN}:", f"cp {ANN}:missing {tool}"),
+        (CONFLICT, "brood files get", f"cp {ANN}:bin {tool}"),
+        (USAGE, "brood files get", f"cp {ANN}: {tool}"),
+        (USAGE, "brood files put", f"cp {tmp_path} {ANN}:"),
+        (USAGE, "NAME:PATH", f"cp {large} {tool}"),
+        (USAGE, "| brood cp -", f"cp {ANN}:page wiki/bob:page"),
+        (NOT_FOUND, "wiki/bob", f"cp {tool} wiki/bob:"),
+        (USAGE, f"brood cp {ANN}:FILE", f"files get {ANN} {tool}"),
+        (USAGE, f"brood cp ./x {ANN}:x", f"files cp ./x {ANN}:x"),
+        (USAGE, f"brood files ls {ANN}", f"snapshots list {ANN}"),
+        (DONE, "already", f"restore {ANN} --at 0s"),
+    ]:
+        says(cluster, code, words, *line.split())
+    assert tool.read_text() == "#!/bin/sh\n"
+    assert cluster.api("GET", "/v1/services/wiki/keys/ann")["asleep"]
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=3, agents=1)
+def test_any_server_copies_into_a_child_whose_files_are_local_while_it_runs(cluster, tmp_path):
+    cluster.api("PUT", "/v1/children/db?wait", {"command": ["sleep", "1000"], "files": "local"})
+    large = tmp_path / "page"
+    for server in (1, 2, 3):
+        large.write_bytes(LARGE[server:])
+        check(cluster, DONE, "cp", str(large), "db:", server=server)
+        assert page_of(cluster, "db").read_bytes() == LARGE[server:]
+    says(cluster, CONFLICT, "brood exec db", "cp", "db:page", "-")
+    check(cluster, DONE, "stop", "db")
+    says(cluster, CONFLICT, "brood start", "cp", str(large), "db:")

@@ -152,6 +152,9 @@ def test_a_keys_files_are_those_at_the_data_path(cluster):
     run(cluster, "files", "put", "notes/bob", archive)
     run(cluster, "start", "notes/bob")
     assert shell(cluster, "notes/bob", "cat /var/lib/notes/note") == "kept"
+    run(cluster, "cp", "-", "notes/ann:new/note", stdin="copied ")
+    script = "cd /var/lib/notes/new; echo and changed >>note && mv note moved && cat moved"
+    assert shell(cluster, "notes/ann", script) == "copied and changed"
 
 
 def test_a_scheduled_job_runs_in_its_image(cluster):

@@ -52,6 +52,12 @@ def download_and_upload(model, dice):
     yield keys.delete(model, [target])
 
 
+@operation(Kind.KEYS, "cp")
+def copy_a_file_in_and_out(model, dice):
+    """The key's visitors continue meanwhile, and lose no note."""
+    yield Step(call("copy_file", dice.choice(QUICKLY_SAVED), dice.randrange(1, 1000)))
+
+
 @operation(Kind.ALONE)
 def write_much_and_delete(model, dice):
     """A purged key leaves nothing behind, however long its chain was."""
