@@ -202,7 +202,8 @@ static int run_command_line(int argc, char **argv)
         const char *word = *command_next_word(words);
         wants_help = wants_help || has_word(words, "--help") || has_word(words, "-h");
         call.command = command_default(found, words);
-        if (call.command == NULL && word != NULL) return command_finish(fail_unknown_verb(found, command_next_word(words)));
+        if (call.command == NULL && word != NULL)
+            return command_finish(fail_unknown_verb(found, command_next_word(words)));
         if (call.command == NULL && !wants_help) return print_noun(found, EXIT_USAGE);
     }
     if (wants_help) return print_help(found);

@@ -195,7 +195,8 @@ static bool put_in_place(struct incoming_file *file, const struct place *place)
     if (!file->has_temporary &&
         linkat(AT_FDCWD, content, file->root, file->temporary, AT_SYMLINK_FOLLOW) != 0)
         return false;
-    file->has_temporary = renameat(file->root, file->temporary, place->directory, *place->rest) != 0;
+    file->has_temporary =
+        renameat(file->root, file->temporary, place->directory, *place->rest) != 0;
     return !file->has_temporary && fsync(place->directory) == 0;
 }
 

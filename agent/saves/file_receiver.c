@@ -92,7 +92,8 @@ static void write_buffer(void *data)
     if (receiver->file == NULL)
         receiver->file = incoming_file_open(receiver->root, &receiver->target, fault);
     if (receiver->file == NULL) return;
-    if (!incoming_file_write(receiver->file, receiver->writing->data, receiver->writing->len, fault))
+    if (!incoming_file_write(receiver->file, receiver->writing->data, receiver->writing->len,
+                             fault))
         return;
     if (receiver->is_last) incoming_file_keep(receiver->file, fault);
 }

@@ -142,7 +142,8 @@ static int run_copy(const struct invocation *call)
                             "begin a local name that has a colon with ./",
                             source, destination);
     if (goes_in && saved_version_is_given())
-        return command_fail(EXIT_USAGE, "--version and --at apply only to a file that is copied out");
+        return command_fail(EXIT_USAGE,
+                            "--version and --at apply only to a file that is copied out");
     saved_path_autoclear struct saved_path saved = {0};
     int exit_code = saved_path_parse(call->api, goes_in ? destination : source, &saved);
     if (exit_code != EXIT_DONE) return exit_code;

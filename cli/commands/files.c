@@ -186,19 +186,22 @@ static int run_get(const struct invocation *call)
     if (to_stdout && isatty(STDOUT_FILENO))
         return command_fail(EXIT_USAGE, "an archive cannot be written to a terminal");
     if (!saved_path_is_local(name) && !saved_path_has_owner(call->api, name))
-        return command_fail(EXIT_NOT_FOUND, "'%s' not found; to copy one file, use 'brood cp %s %s'",
-                            name, name, path);
+        return command_fail(EXIT_NOT_FOUND,
+                            "'%s' not found; to copy one file, use 'brood cp %s %s'", name, name,
+                            path);
     if (!to_stdout && has_other_content(path))
-        return command_fail(EXIT_USAGE,
-                            "'%s' exists, and would be replaced by an archive of all files; to copy "
-                            "one file, use 'brood cp %s:FILE %s'",
-                            path, name, path);
+        return command_fail(
+            EXIT_USAGE,
+            "'%s' exists, and would be replaced by an archive of all files; to copy "
+            "one file, use 'brood cp %s:FILE %s'",
+            path, name, path);
     int exit_code = resource_strip_kind(call->api, &name);
     if (exit_code != EXIT_DONE) return exit_code;
     exit_code = saved_path_download(call->api, &(struct saved_path){.name = (char *)name}, path, 0);
     if (exit_code != EXIT_DONE || to_stdout) return exit_code;
     if (output_is_for_people() && !g_str_has_suffix(path, "zst"))
-        fprintf(stderr, "note: '%s' is a tar.zst archive of all files; 'brood cp' copies one\n", path);
+        fprintf(stderr, "note: '%s' is a tar.zst archive of all files; 'brood cp' copies one\n",
+                path);
     return show_action(name, "download", "files downloaded");
 }
 

@@ -28,7 +28,8 @@ int saved_path_parse(struct api *api, const char *text, struct saved_path *saved
  * NULL after an error message. */
 char *saved_path_request(struct api *api, const struct saved_path *saved, bool lists);
 /* Writes it to the file `local` once it is complete, or to standard output if that is "-". Unless
- * `mode` is 0, the file gets those permissions. Returns the exit code; an error has been printed. */
+ * `mode` is 0, the file gets those permissions. Returns the exit code; an error has been printed.
+ */
 int saved_path_download(struct api *api, const struct saved_path *saved, const char *local,
                         unsigned mode);
 

@@ -96,9 +96,10 @@ static void on_relayed(const struct client_response *response, void *data)
     struct upload *upload = request->data;
     upload->is_relaying = false;
     if (response->outcome != CLIENT_RESPONDED)
-        response_problem(request, FAULT_UNKNOWN_OUTCOME, "",
-                         "the agent on '%s' did not respond, so '%s' may or may not have the file: %s",
-                         upload->node, request->arguments[0], response->error);
+        response_problem(
+            request, FAULT_UNKNOWN_OUTCOME, "",
+            "the agent on '%s' did not respond, so '%s' may or may not have the file: %s",
+            upload->node, request->arguments[0], response->error);
     else if (response->status != MHD_HTTP_OK) relay_refusal(request, response);
     else if (!upload->is_saved) respond_written(request);
     else
@@ -187,8 +188,9 @@ static bool check_startable(const struct request *request, const struct child_re
                             struct fault *fault)
 {
     const struct upload *upload = request->data;
-    bool has_ended = child->state == CHILD_STATE(FAILED) || child->state == CHILD_STATE(COMPLETED) ||
-                     child->state == CHILD_STATE(SCHEDULED);
+    bool has_ended = child->state == BROOD__CHILD_STATE__FAILED ||
+                     child->state == BROOD__CHILD_STATE__COMPLETED ||
+                     child->state == BROOD__CHILD_STATE__SCHEDULED;
     bool stays_down = child->is_worker
                           ? child_is_asleep(child) && upload->wakes == WAKES_MAX
                           : has_ended || child->desired == BROOD__DESIRED__DESIRED_STOPPED;
@@ -250,9 +252,10 @@ bool file_upload_is_meant(const struct request *request)
 /* This function and the next return false after responding with a problem. */
 static bool check_inapplicable(struct request *request)
 {
-    static const char *const names[] = {"/from",         "/version",    "/cursor", "/replace",
-                                        "/abandon_data", "/parameters", "/wait",   "/stable_ms"};
-    EACH_IN (const char *const, field, names, G_N_ELEMENTS(names))
+    static const char *const names[] = {"/from",    "/version",      "/cursor",
+                                        "/replace", "/abandon_data", "/parameters",
+                                        "/wait",    "/stable_ms",    NULL};
+    for (const char *const *field = names; *field != NULL; field++)
         if (request_parameter(request, *field + 1) != NULL)
             return response_problem(request, FAULT_INVALID, *field,
                                     "'%s' cannot be used with 'path'", *field + 1);
