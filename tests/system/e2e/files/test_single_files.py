@@ -149,7 +149,8 @@ def test_a_file_is_copied_into_a_sleeping_and_a_running_key_and_is_saved(cluster
 @pytest.mark.timeout(120)
 @pytest.mark.cluster(servers=3, agents=1)
 def test_any_server_copies_into_a_child_whose_files_are_local_while_it_runs(cluster, tmp_path):
-    cluster.api("PUT", "/v1/children/db?wait", {"command": ["sleep", "1000"], "files": "local"})
+    spec = {"command": ["sleep", "1000"], "files": "local"}
+    cluster.api("PUT", "/v1/children/db?wait", spec, 201)
     large = tmp_path / "page"
     for server in (1, 2, 3):
         large.write_bytes(LARGE[server:])
