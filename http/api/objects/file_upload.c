@@ -271,11 +271,11 @@ static bool read_query(struct request *request, struct upload *upload)
     const char *path = request_parameter(request, "path");
     const char *name = request_parameter(request, "file_name");
     uint64_t timeout_ms = START_DEFAULT_MS;
+    if (!request_flag(request, "executable", &upload->is_executable)) return false;
     if (path == NULL)
         return response_problem(request, FAULT_INVALID, "/path",
                                 "'file_name' and 'executable' require 'path'");
     if (!check_inapplicable(request)) return false;
-    if (!request_flag(request, "executable", &upload->is_executable)) return false;
     if (!request_number(request, "timeout_ms", 1, LIMIT_WAIT_MS, &timeout_ms)) return false;
     upload->deadline_ms = http_thread_now_ms(request->thread) + timeout_ms;
     const struct entry named = {.type = ENTRY_FILE, .path = (char *)name};

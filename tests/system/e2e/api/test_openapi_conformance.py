@@ -49,7 +49,6 @@ NOT_PROVOKED = {
     (409, "a waiting message: see libraries/test_set_aside.py"): "changeInbox",
     (409, "a leader without another voter"): "transferLeadership",
     (409, "servers with different secrets keys"): "resealSecrets",
-    (409, "a failing save: see files/test_versions.py"): "getChildFiles",
     (410, "a damaged object: see files/test_versions.py"): "getChildFiles putChildFiles",
     (410, "an interrupted call: see libraries/test_conformance.py"): "callChild callWorker",
     (410, "more events than are kept"): "streamEvents",
@@ -230,6 +229,7 @@ def reads(api):
     for operation in api.operations.values():
         if operation.method == "GET" and operation.id not in (
             "execCommand",
+            "getChildFiles",
             "getLogs",
             "getOutcome",
             "getMergedLogs",
@@ -240,6 +240,10 @@ def reads(api):
         ):
             exercise(api, operation.id, 200)
     exercise(api, "queryProxyRoutes", 200)
+    exercise(api, "getChildFiles", 200, at=None, path=None, list=None, cursor=None)
+    api("getChildFiles", 200, path="page", at="2200-01-01T00:00:00Z")
+    api("getChildFiles", 200, list=True, cursor="YQ")
+    api("getChildFiles", 409, path=".")
     exercise(api, "execCommand", 204, key=None)
     api("execCommand", 409, name="unplaced")
     exercise(api, "getLogs", 200, follow=False, epoch=None, previous=False)
@@ -389,7 +393,10 @@ def services(api):
     api("deleteChild", 202, name="counter")
     exercise(api, "changeInbox", 200, name="room", cursor="cm9vbS9h")  # after room/a
     api("getWorkerState", 409, name="api")
-    exercise(api, "putChildFiles", 200, replace=True, **{"from": "room/archive"})
+    whole = dict.fromkeys(("path", "file_name", "executable"))
+    exercise(api, "putChildFiles", 200, replace=True, **{"from": "room/archive"}, **whole)
+    one = {"path": "bin/", "file_name": "tool", "executable": True}
+    api("putChildFiles", 200, dry_run=True, **one, **NO_SOURCE)
     api("putChildFiles", 409, archive({}), **NO_SOURCE)
     exercise(api, "restoreChild", 200)
     api("restoreChild", 202, {"undo": 1}, name="room")

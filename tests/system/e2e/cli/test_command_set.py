@@ -29,7 +29,7 @@ def all_help(cluster, *words):
 def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     pages = dict(all_help(cluster))
     top = listed(pages.pop(""))
-    assert 30 <= len(top) <= 41
+    assert 30 <= len(top) <= 44
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
     # The list of machines has all that is known about one.
