@@ -150,7 +150,7 @@ def exercise(api, operation_id, status, body=None, **given):
             or [schema[key] for key in ("example", "default", "maximum") if key in schema]
             or [malformed.sample(schema)]
         )
-        if name == "cursor" and "limit" in operation.query:
+        if name == "cursor" and "limit" in operation.query and name not in given:
             values = [api(operation.id, 200, limit=1).json["next_cursor"]]
         for value in [] if name in dry_run or name in operation.usual else values:
             extra = {"index": {"wait_ms": 0}, "wait": {"timeout_ms": 0}}.get(name, {})
