@@ -611,30 +611,6 @@ const struct command remove_command = {
     .run = run_remove,
 };
 
-static int run_job_remove(const struct invocation *call)
-{
-    for (char **name = call->arguments; *name != NULL; name++) {
-        resource_autoclear struct resource resource = {.name = *name};
-        g_auto(api_response) response = {0};
-        int exit_code = resource_get(call->api, &resource, &response);
-        if (exit_code != EXIT_DONE) return exit_code;
-        if (resource_spec(&resource)->restart != BROOD__RESTART_POLICY__TEMPORARY)
-            return command_fail(EXIT_NOT_FOUND,
-                                "'%s' is not a job; to remove it, run 'brood rm %s'", *name, *name);
-    }
-    return run_remove(call);
-}
-
-const struct command job_remove_command = {
-    .name = "job rm",
-    .summary = "Stop and remove jobs",
-    .usage = "NAME... [OPTION...]",
-    .description = "Like 'brood rm', but changes nothing unless every NAME is a job.",
-    .arguments = {1, UNLIMITED},
-    .options = {remove_options, action_options},
-    .run = run_job_remove,
-};
-
 static int run_signal(const struct invocation *call)
 {
     const char *given = call->arguments[1];

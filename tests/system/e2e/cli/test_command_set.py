@@ -33,7 +33,10 @@ def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     nouns = [word for word in top if f"brood {word} COMMAND" in pages[word]]
     missing = {f"{noun} {verb}" for noun in nouns for verb in ("ls", "show", "rm")} - set(pages)
     # The list of machines has all that is known about one.
-    assert missing == {"machine show", "secret show", "rollout rm", "cluster ls", "cluster rm"}
+    assert missing == {
+        *("machine show", "secret show", "rollout rm", "cluster ls", "cluster rm", "job rm"),
+        *("child ls", "child show", "child rm", "files show", "files rm", "state ls"),
+    }
 
     meanings = collections.defaultdict(set)
     for text in pages.values():

@@ -83,7 +83,6 @@ REFUSES = {
     "job next": "{}",
     "job pause": "{}",
     "job resume": "{}",
-    "job rm": "{}",
     "job trigger": "{}",
     "name register": "{} 127.0.0.1",
     "name rm": "{}",

@@ -97,9 +97,9 @@ def test_operations_on_an_application_or_file_affect_nothing_else(cluster):
     others = epochs("migrate", "vault-0")
     for words in ("rm secret vault KEY", "rm data vault", "stop rollout vault"):
         check(cluster, USAGE, *words.split())
-    check(cluster, NOT_FOUND, "job", "rm", "migrate", "vault")
+    check(cluster, USAGE, "job", "rm", "migrate", "vault")
     deploy(cluster, "cron", {"name": "yearly", "command": ["/bin/true"], "schedule": "0 0 1 1 *"})
-    check(cluster, DONE, "job", "rm", "yearly")
+    check(cluster, DONE, "rm", "yearly")
     check(cluster, DONE, "stop", "application/shop")
     assert names(cluster, "ps", "--state", "stopped") == {"shop-0", "db"}
     for command in ("start", "restart"):

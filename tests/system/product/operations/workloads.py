@@ -301,14 +301,14 @@ def withdrawn_migration(model, dice):
     yield deploy(model, with_new_web(model))
 
 
-@operation(Kind.SETTINGS, "job trigger", "job pause", "job resume", "job dismiss", "job rm")
+@operation(Kind.SETTINGS, "job trigger", "job pause", "job resume", "job dismiss", "rm")
 def scheduled_job(model, dice):
     version = model.unique("job")
     yield Step(call("schedule", version, version))
     yield Step(brood("job pause", version))
     yield Step(brood("job trigger", version, "--wait"), runs=[(version, NO_SECRET)])
     yield Step(call("in_turn", brood("job resume", version), brood("job dismiss", version)))
-    yield Step(brood("job rm", version))
+    yield Step(brood("rm", version))
 
 
 @operation(Kind.SETTINGS, is_long=True)
