@@ -35,7 +35,7 @@ def test_nouns_share_their_verbs_and_a_flag_has_one_meaning(cluster):
     # The list of machines has all that is known about one.
     # A child and its state are listed by `ps`, and files are removed together with their owner.
     assert missing == {
-        *("machine show", "secret show", "rollout rm", "cluster ls", "cluster rm"),
+        *("machine show", "secret show", "rollout rm", "cluster ls", "cluster rm", "job rm"),
         *("child ls", "child show", "child rm", "state ls", "files show", "files rm"),
     }
     assert not set(listed(pages["child"])) & set(top)

@@ -42,6 +42,7 @@ IN_USE = "'{}' may still use its files"
 # and the worker's condition afterwards, if that changes. "{}" stands for the name.
 WORKS = {
     "call": ("{} null --timeout 60s", "7", "7", AWAKE),
+    "cp": ("- {}:note", "{}: standard input copied", "{}: standard input copied", AWAKE),
     "files cp": ("{0} {0} --replace", "{}: files stored", "{}: files stored", None),
     "files get": ("{} {file}", "{}: files downloaded", "{}: files downloaded", None),
     "files ls": ("{}", "VERSION", "VERSION", None),
@@ -82,7 +83,6 @@ REFUSES = {
     "job next": "{}",
     "job pause": "{}",
     "job resume": "{}",
-    "job rm": "{}",
     "job trigger": "{}",
     "name register": "{} 127.0.0.1",
     "name rm": "{}",
