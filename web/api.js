@@ -2,10 +2,11 @@
 // Every URL is relative to the page, so that a reverse proxy can serve it under a sub-path.
 
 import {credentials, signInAgain} from './access.js';
-import {syncClock} from './format.js';
+import {element, syncClock} from './format.js';
 import {fetchWithRetries} from './overload.js';
 
 const stream_retry_ms = 7000; // store.js waits 8 s for a stream to begin
+export const transfer_ms = 3600000;
 
 export class ApiError extends Error {
   constructor(message, {status = 0, code = '', problem = null} = {}) {
@@ -52,6 +53,17 @@ export async function readText(path) {
   const response = await send(path, {timeoutMs: 15000});
   if (!response.ok) throw await errorOf(response);
   return response.text();
+}
+
+// Saves a response as a file. A plain link would lack the session's header, and would keep an
+// interrupted file. The type is replaced, so that a tenant's HTML never opens in this page's origin.
+export async function download(path, fileName) {
+  const response = await send(path, {timeoutMs: transfer_ms});
+  if (!response.ok) throw await errorOf(response);
+  const href =
+      URL.createObjectURL(new Blob([await response.blob()], {type: 'application/octet-stream'}));
+  element('a', {href, download: fileName}).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60000);
 }
 
 // Calls `each({id, data})` for each server-sent event, until the response ends. EventSource cannot

@@ -4,12 +4,12 @@ import {may, mayAnywhere} from './access.js';
 import {act, applicationPath, childPath, machinePath, nodePath, read, remove, servicePath} from './api.js';
 import {ApplicationPage, ApplicationsView} from './applications.js';
 import {ChildPage} from './child.js';
-import {ChildrenTable, commandLine} from './children.js';
 import {ClusterView, updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
 import {NewWorkloadPage} from './editor.js';
 import {EventsView} from './events.js';
-import {childAddress, clockTime, element, formatDuration, formatNumber, plural, serverNow, setText} from './format.js';
+import {Finder} from './finder.js';
+import {clockTime, element, formatDuration, formatNumber, plural, serverName, serverNow, setText} from './format.js';
 import {drawJobs, tickJobs} from './jobs.js';
 import {NodePage} from './node.js';
 import {sentenceList} from './plan.js';
@@ -20,25 +20,14 @@ import {serviceAction} from './services.js';
 import {Store} from './store.js';
 import {WorkloadPage} from './workload.js';
 
-const problems_shown = 3; // more would push the applications off the screen
-const views = ['applications', 'rollouts', 'jobs', 'children', 'nodes', 'events'];
+const views = ['applications', 'rollouts', 'jobs', 'search', 'nodes', 'events'];
 const store = new Store();
-let allProblems = false;
+const search = document.getElementById('search');
 let newestEvent = null;
-let filtersHash = '#/children';
+let viewAddress = '#/'; // of the list from which a page was opened
 
-const table = new ChildrenTable(store, {
-  open: (name) => {
-    location.hash = childAddress(name);
-  },
-  filtersChanged: ({query: q, ...others}) => {
-    const set = Object.entries({q, ...others}).filter(([, value]) => value);
-    const query = new URLSearchParams(set).toString();
-    filtersHash = `#/children${query ? `?${query}` : ''}`;
-    if (!page.isOpen) history.replaceState(null, '', filtersHash);
-  },
-});
-const cluster = new ClusterView(store, {node: nodeAction, commandLine});
+const finder = new Finder(store);
+const cluster = new ClusterView(store, {node: nodeAction});
 const applications = new ApplicationsView(store);
 const events = new EventsView(store);
 const rollouts = new RolloutsView(store, () => page.refresh());
@@ -51,14 +40,8 @@ const pages = {
 };
 let page = pages.child; // the one that is open, if any is
 
-// ---- the address bar: #/VIEW, #/children?q=…&state=…&node=…&application=…, #/new/workload,
+// ---- the address bar: #/VIEW, #/search?q=…&node=…&application=…&workload=…, #/new/workload,
 // #/key/SERVICE/KEY[/TAB], and #/KIND/NAME[/TAB] for an application, workload, child or node.
-
-// Returns to the list from which the page was opened.
-function closePage() {
-  const {view} = document.body.dataset;
-  location.hash = view === 'children' ? filtersHash : `#/${view}`;
-}
 
 function markNavigation(view) {
   for (const link of document.querySelectorAll('#views a')) {
@@ -71,7 +54,7 @@ function openPage(kind, name, tab) {
   if (page !== pages[kind]) page.close();
   page = pages[kind];
   page.open(name, tab);
-  if (kind === 'child') table.selectName(name);
+  finder.show(null);
   markNavigation(kind === 'node' ? 'nodes' : 'applications');
 }
 
@@ -79,15 +62,10 @@ function openView(view, query) {
   page.close();
   document.body.dataset.view = view;
   markNavigation(view);
-  if (view !== 'children') return;
-  const wanted = new URLSearchParams(query);
-  table.setFilters({
-    query: wanted.get('q') ?? '',
-    state: wanted.get('state') ?? '',
-    node: wanted.get('node') ?? '',
-    application: wanted.get('application') ?? ''
-  });
-  filtersHash = `#/children${query ? `?${query}` : ''}`;
+  viewAddress = location.hash;
+  const wanted = view === 'search' ? new URLSearchParams(query) : null;
+  search.value = wanted?.get('q') ?? '';
+  finder.show(wanted);
 }
 
 function followAddress() {
@@ -114,14 +92,14 @@ const confirmations = {
     title: `Stop ${name}?`,
     confirm: 'Stop',
     danger: true,
-    text: 'The child receives its stop signal, and is killed if it does not exit in time. ' +
-        (name.includes('/') ? 'The next request for its key wakes it.'
+    text: 'Its process receives its stop signal, and is killed if it does not exit in time. ' +
+        (name.includes('/') ? 'The next request wakes the key.'
                             : 'It stays stopped until it is started again.')
   }),
   restart: (name) => ({
     title: `Restart ${name}?`,
     confirm: 'Restart',
-    text: 'The child is stopped, and started again once all of its processes have exited.'
+    text: 'It is stopped, and started again once all of its processes have exited.'
   }),
   remove: (name) => ({
     title: `Remove ${name}?`,
@@ -159,9 +137,9 @@ async function childAction(kind, name) {
       title: `Move ${name}?`,
       confirm: binding ? 'Move without its data' : 'Move',
       danger: Boolean(binding),
-      text: binding ? `The child is bound to its data on ${binding.node}, and brood does not ` +
-              'move data. The child will start with the data that is on the chosen node, if any.'
-                    : `The child is stopped on ${here ?? 'its node'}, then started on the other ` +
+      text: binding ? `It is bound to its data on ${binding.node}, and brood does not ` +
+              'move data. It will start with the data that is on the chosen node, if any.'
+                    : `It is stopped on ${here ?? 'its node'}, then started on the other ` +
               'node under the same name.',
       fields: [['To', field]],
       dryRun: send
@@ -304,12 +282,8 @@ function drawProblems() {
   setText(document.getElementById('count-problems'),
       formatNumber(total || warnings || countOf(problems, 'quiet')) +
           (total > 0 && warnings > 0 ? `, and ${plural(warnings, 'warning')}` : ''));
-  drawProblemList(
-      document.getElementById('problem-list'), allProblems ? problems : problems.slice(0, problems_shown));
-  const more = document.getElementById('problems-more');
-  more.hidden = problems.length <= problems_shown;
-  setText(more,
-      allProblems ? 'Show fewer' : `Show ${formatNumber(problems.length - problems_shown)} more`);
+  // All are shown: even a warning can be about lost data, and each code takes only one line.
+  drawProblemList(document.getElementById('problem-list'), problems);
   drawHealth(problems, total);
 }
 
@@ -357,8 +331,6 @@ function drawHealth(problems, total) {
   const health = healthOf(store, problems);
   document.getElementById('health').dataset.level = health.level;
   setText(document.getElementById('health-word'), health.word);
-  setText(document.getElementById('count-children'),
-      store.totals ? formatNumber(store.totals.children) : '');
   const clusterName = store.cluster?.name ?? location.host;
   setText(document.getElementById('cluster-name'), clusterName);
   const title = `${clusterName} · brood`;
@@ -369,7 +341,7 @@ function drawHealth(problems, total) {
   const up = servers.filter((server) => server.reachable !== false).length;
   const {running, expected} = store.totals ?? {};
   const facts = store.away ? [`last response at ${clockTime(store.heardAt)}`] : [
-    leader ? `leader: server ${leader}` : '',
+    leader ? `leader: ${serverName(store.cluster, leader)}` : '',
     leader ? `${up}/${servers.length} servers up` : plural(servers.length, 'server'),
     nodesFact(store.nodes),
     store.totals && `${formatNumber(running)}/${formatNumber(expected)} children running`
@@ -412,41 +384,31 @@ function typing(target) {
 document.addEventListener('keydown', (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || document.getElementById('dialog').open)
     return;
-  const search = document.getElementById('search');
   if (event.key === 'Escape') {
-    if (event.target.matches('#page input[type=search]') && event.target.value) return;
+    if (event.target.matches('input[type=search]') && event.target.value) return;
     if (event.target.matches('textarea')) event.target.blur();
-    else if (page.isOpen) closePage();
-    else if (document.activeElement === search && search.value === '') search.blur();
-    else if (document.activeElement === search) table.changeFilters({query: ''});
-    return;
-  }
-  if (event.key === 'ArrowDown' && event.target === search) search.blur();
-  else if (typing(event.target)) return;
-  if (event.key === '/') {
+    else if (page.isOpen) location.hash = viewAddress;
+  } else if (event.key === '/' && !typing(event.target)) {
     event.preventDefault();
-    history.pushState(null, '', filtersHash);
-    followAddress();
     search.focus();
     search.select();
-    return;
-  }
-  const step = {j: 1, k: -1, ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10}[event.key];
-  if (page.isOpen || document.body.dataset.view !== 'children') return;
-  if (step) {
-    event.preventDefault();
-    table.select(step);
-  } else if (event.key === 'Enter' && event.target === document.body && table.selectedName) {
-    table.open(table.selectedName);
   }
 });
+
+// The whole search is one entry in the browser's history.
+function followSearch() {
+  const address = `#/search?${new URLSearchParams({q: search.value})}`;
+  if (location.hash.startsWith('#/search')) history.replaceState(null, '', address);
+  else history.pushState(null, '', address);
+  followAddress();
+}
 
 // ---- what is drawn when
 
 store.addEventListener('change', ({detail}) => {
   const all = detail.has('cluster') || detail.has('connection');
   if (detail.has('children') || all) {
-    table.refresh();
+    finder.draw();
     drawJobs(store);
     if (store.searches.result('deployed')) rollouts.draw();
   }
@@ -469,16 +431,8 @@ store.addEventListener('change', ({detail}) => {
   drawConnection();
 });
 
-document.getElementById('search').addEventListener(
-    'input', (event) => table.changeFilters({query: event.target.value}));
-for (const filter of ['node', 'application']) {
-  document.getElementById(`filter-${filter}`)
-      .addEventListener('change', (event) => table.changeFilters({[filter]: event.target.value}));
-}
-document.getElementById('problems-more').addEventListener('click', () => {
-  allProblems = !allProblems;
-  drawProblems();
-});
+search.addEventListener('input', followSearch);
+search.addEventListener('keydown', ({key}) => key === 'Enter' && followSearch());
 document.getElementById('live').addEventListener('click', () => store.retryNow());
 document.getElementById('skip').addEventListener('click', (event) => {
   event.preventDefault();
@@ -487,7 +441,6 @@ document.getElementById('skip').addEventListener('click', (event) => {
 addEventListener('hashchange', followAddress);
 setInterval(() => {
   if (document.hidden) return;
-  table.draw();
   page.tick();
   rollouts.tick();
   tickJobs();
@@ -502,5 +455,4 @@ new ResizeObserver(
     .observe(header);
 
 followAddress();
-table.refresh();
 store.start();

@@ -2,11 +2,10 @@
 
 import {may} from './access.js';
 import {act, applicationPath, remove} from './api.js';
-import {commandLine} from './children.js';
 import {updateList} from './cluster.js';
 import {confirmAction, perform} from './dialogs.js';
 import {Page, note} from './page.js';
-import {applicationAddress, childLink, element, formatNumber, redraw, releaseLink, releaseText, serverUrl, setText, stateElement, tableElement, timeElement, workloadLink} from './format.js';
+import {applicationAddress, childLink, commandLine, element, formatNumber, redraw, releaseLink, releaseText, serverUrl, setText, stateElement, tableElement, timeElement, workloadLink} from './format.js';
 import {planList, sentenceList} from './plan.js';
 import {drawReleases, jobResult, rollBack} from './releases.js';
 import {readyText} from './services.js';
@@ -205,8 +204,8 @@ function overviewContent({name, workloads, more_workloads_after, jobs}) {
   if (workloads.length > 0)
     content.push(element('h3', {}, 'Workloads'), ...jobsLast(workloads).map(workloadRow));
   if (more_workloads_after) {
-    const href = `#/children?application=${encodeURIComponent(name)}`;
-    content.push(element('a', {href}, 'Find the others in the table of children'));
+    const href = `#/search?application=${encodeURIComponent(name)}`;
+    content.push(element('a', {href}, 'List all of its children'));
   }
   if (jobs.length > 0) {
     const cells = (job) => [childLink(job.name, 'runs'), jobResult(job), releaseLink(job.release)];

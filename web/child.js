@@ -1,10 +1,10 @@
-// child.js — the page of one child.
+// child.js — the page of one key or other child.
 
 import {may} from './access.js';
 import {childPath, request} from './api.js';
 import {eventItem} from './events.js';
 import {FilesView} from './files.js';
-import {applicationAddress, applicationOf, childAddress, childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
+import {applicationAddress, applicationOf, childAddress, childLink, commandText, describeExit, element, formatAge, formatBytes, formatDuration, formatNumber, isAsleep, nodeAddress, parameterRows, plural, releaseLink, timeElement, workloadAddress} from './format.js';
 import {describeSchedule} from './jobs.js';
 import {deleteKey, keyPath, keyRows} from './keys.js';
 import {LogView} from './logs.js';
@@ -14,6 +14,7 @@ import {usageGraphs, watchUsage} from './usage.js';
 
 const tabs = {
   overview: 'Overview',
+  data: 'Data',
   logs: 'Log',
   runs: 'Runs',
   timeline: 'Timeline',
@@ -35,9 +36,7 @@ function scheduleRows({spec, schedule}) {
   ];
 }
 
-const isAsleep = (child) => Boolean(child.key) && child.state === 'stopped';
-
-function workerButtons(child) {
+function keyButtons(child) {
   const awake = [
     ['stop', 'Put to sleep'], ['restart', 'Restart'],
     child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null, ['move', 'Move']
@@ -47,7 +46,7 @@ function workerButtons(child) {
 }
 
 function buttonsOf(child) {
-  if (child.key) return workerButtons(child);
+  if (child.key) return keyButtons(child);
   const ended = ['stopped', 'completed', 'failed'].includes(child.state);
   const stopped = child.desired === 'stopped';
   return [
@@ -76,7 +75,7 @@ export class ChildPage extends Page {
   #logs = null;
   #stopUsage = null; // while its usage is polled
   #graphs = element('div', {class: 'graphs'});
-  #files = new FilesView();
+  #files = null;
   #drawn = null; // the child as it was last drawn
 
   // `actions.child(action, name)` performs what a button says.
@@ -88,6 +87,10 @@ export class ChildPage extends Page {
 
   get address() {
     return childAddress(this.name);
+  }
+
+  get #isKey() {
+    return this.name.includes('/');
   }
 
   enterTab() {
@@ -106,7 +109,8 @@ export class ChildPage extends Page {
     this.#logs?.close();
     this.#logs = null;
     this.#watchUsage(false);
-    this.#files.watch(null);
+    this.#files?.close();
+    this.#files = null;
   }
 
   // Called whenever children have changed.
@@ -117,10 +121,12 @@ export class ChildPage extends Page {
     // The server takes an unknown key with a comma for a list of names.
     const record = found.items.find(({name}) => name === this.name);
     const path = record?.key ? keyPath(record.spec.service, record.key) : null;
-    const worker = this.#store.resources.watch('key', path);
-    const child = record && {...record, worker: worker?.name === record.name ? worker : null};
+    const details = this.#store.resources.watch('key', path);
+    const child = record && {...record, details: details?.name === record.name ? details : null};
     this.#watchUsage(this.tab === 'overview' && Boolean(child?.pid));
-    this.#files.watch(this.tab === 'overview' && child?.files ? this.name : null);
+    this.parts.tabs.querySelector('#tab-data').hidden =
+        !(child?.key || child?.files || child?.spec.channel || this.tab === 'data');
+    this.parts.tabs.querySelector('#tab-runs').hidden = this.#isKey && this.tab !== 'runs';
     if (!child) {
       this.#drawMissing();
       return;
@@ -132,6 +138,7 @@ export class ChildPage extends Page {
     this.drawTrail(trailOf(child.spec));
     this.drawHead(head, buttonsOf(child), (action) => this.#act(action, child));
     if (this.tab === 'overview') this.#drawOverview(child);
+    else if (this.tab === 'data') this.#showData();
     else if (this.tab === 'spec') this.#drawSpec(child);
     else if (this.tab === 'runs') this.#loadRuns(child);
     else this.#logs?.setChild(child);
@@ -142,9 +149,17 @@ export class ChildPage extends Page {
     else this.#perform(action, this.name);
   }
 
+  #showData() {
+    this.#files ??= new FilesView(this.name);
+    if (!this.#files.node.isConnected) this.parts.panel.replaceChildren(this.#files.node);
+  }
+
   #drawMissing() {
     this.#drawn = null;
-    this.drawHead({reason: 'Child not found. It may have been removed.'});
+    this.drawHead({
+      reason: this.#isKey ? 'There is no such key. The search finds a key by part of its name.'
+                          : 'Child not found. It may have been removed.'
+    });
     if (this.tab !== 'timeline' && this.tab !== 'logs') this.parts.panel.replaceChildren();
   }
 
@@ -192,7 +207,7 @@ export class ChildPage extends Page {
       spec.service
           ? [child.key ? 'Service' : 'Replica of', element('a', {href: workloadAddress(spec.service)}, spec.service)]
           : ['Workload', element('a', {href: workloadAddress(spec.name)}, spec.name)],
-      ...keyRows(child.worker),
+      ...keyRows(child.details),
       ...parameterRows(child),
       ['Release', releaseLink(child.release)],
       ['Node', child.node ? element('a', {href: nodeAddress(child.node)}, child.node) : '–'],
@@ -219,7 +234,7 @@ export class ChildPage extends Page {
       ],
       child.failure ? ['Failure', child.failure.replaceAll('_', ' ')] : null,
       child.tried_nodes?.length ? ['Tried on', child.tried_nodes.join(', ')] : null,
-      ['Desired', child.desired ?? '–'],
+      !child.key && ['Desired', child.desired ?? '–'],
       ['Ready', child.ready ? 'yes' : 'no'],
       child.handoff || child.handoff_reason
           ? ['Hand-off', [child.handoff, child.handoff_reason].filter(Boolean).join(': ')]
@@ -251,7 +266,6 @@ export class ChildPage extends Page {
       ['Restart policy', describeRestart(spec)],
       ['Readiness', usesHealth ? 'the health check' : describeCheck(spec.ready)],
       spec.health ? ['Health check', describeCheck(spec.health)] : null,
-      ['Epoch', `${child.epoch ?? '–'}, incarnation ${child.incarnation ?? '–'}`],
       ['Fence', child.fence ? String(child.fence) : '–'],
       [
         'Containment',
@@ -259,12 +273,9 @@ export class ChildPage extends Page {
                                      : child.containment ?? '–'
       ],
       spec.limits ? ['Limits', describeLimits(spec.limits, child.limits_in_force ?? [])] : null,
-      ['Indexes', `created ${child.create_index ?? '–'}, modified ${child.modify_index ?? '–'}`],
     ];
     this.parts.panel.replaceChildren(
-        this.#graphs,
-        element('div', {class: 'columns'}, this.#files.node,
-            element('dl', {class: 'fields'}, ...fieldItems(rows))));
+        this.#graphs, element('dl', {class: 'fields'}, ...fieldItems(rows)));
   }
 
   #drawSpec(child) {
@@ -277,7 +288,7 @@ export class ChildPage extends Page {
   async #loadRuns(child) {
     const content = await request('GET', `${childPath(this.name)}/runs`)
                         .then(({body}) => body.items.length ? runList(this.name, body.items)
-                                                            : note('This child has no runs.'),
+                                                            : note('There are no runs.'),
                             (error) => note(error.message));
     if (this.#drawn === child && this.tab === 'runs') this.parts.panel.replaceChildren(content);
   }
@@ -292,7 +303,7 @@ export class ChildPage extends Page {
       const events = [...(body.items ?? body)].reverse();
       list.append(...events.map((event) => eventItem(event, {named: false})));
       this.parts.panel.replaceChildren(
-          events.length ? list : note('This child has no recent events.'));
+          events.length ? list : note('There are no recent events.'));
     } catch (error) {
       if (this.name === name && this.tab === 'timeline') {
         this.parts.panel.replaceChildren(note(error.message));
@@ -304,7 +315,7 @@ export class ChildPage extends Page {
   addEvents(events) {
     const own = events.filter((event) => event.topic === 'child' && event.name === this.name);
     if (own.length > 0 && this.tab === 'timeline') this.#loadTimeline();
-    if (own.some((event) => event.type === 'assigned')) this.#logs?.loadEpochs();
+    if (own.some((event) => event.type === 'assigned')) this.#logs?.loadNodes();
   }
 }
 
@@ -315,7 +326,7 @@ function describeCheck(check) {
   const command = check.command?.length ? `: ${commandText(check.command)}` : '';
   const effect = check.on_failure === 'unready' ? 'marked unready' : 'restarted';
   const often = check.interval_ms ? `, every ${check.interval_ms} ms; ` +
-          `the child is ${effect} after ${plural(check.failures, 'failure')} in a row`
+          `it is ${effect} after ${plural(check.failures, 'failure')} in a row`
                                   : '';
   return `${check.type}${where}${path}${command}${often}`;
 }

@@ -1,7 +1,7 @@
 // cluster.js — the lists of servers and nodes.
 
 import {may} from './access.js';
-import {element, formatBytes, formatNumber, nodeAddress, plural, redraw, serverUrl, setText, stateElement} from './format.js';
+import {commandLine, element, formatBytes, formatNumber, nodeAddress, plural, redraw, serverName, serverUrl, setText, stateElement} from './format.js';
 
 // Updates a list's items in place by key, so that focus and hover survive.
 export function updateList(list, items, keyOf, create, update) {
@@ -47,7 +47,7 @@ export class ClusterView {
             slot('p', 'detail', {class: 'card-detail'})),
         (node, server) => {
           const leads = leader !== null && String(server.id) === String(leader);
-          setText(part(node, 'name'), `server ${server.id}`);
+          setText(part(node, 'name'), serverName(cluster, server.id));
           setText(part(node, 'leader'), leads ? 'leader' : '');
           setText(part(node, 'here'), server.http === location.host ? 'this page' : '');
           // Without a leader nobody knows who can be reached.
@@ -61,12 +61,11 @@ export class ClusterView {
                 .replaceChildren(element('span', {class: 'state', 'data-level': level}, word));
           }
           setText(part(node, 'detail'),
-              [server.machine, server.http, server.role].filter(Boolean).join(' · '));
+              [server.http, server.role].filter(Boolean).join(' · '));
         });
     setText(
         document.getElementById('tolerance'), leaderless ? '' : cluster?.tolerance?.detail ?? '');
-    setText(document.getElementById('servers-count'),
-        cluster ? `${servers.length} · term ${formatNumber(cluster.term ?? 0)}` : '');
+    setText(document.getElementById('servers-count'), cluster ? String(servers.length) : '');
   }
 
   drawNodes() {
@@ -80,7 +79,7 @@ export class ClusterView {
     if (!empty.hidden && !empty.firstChild) {
       empty.append(element('p', {class: 'empty-title'}, 'No nodes yet'),
           element('p', {}, 'Start an agent on each machine:'),
-          this.#actions.commandLine(`brood agent --name n1 --servers ${serverUrl} ` +
+          commandLine(`brood agent --name n1 --servers ${serverUrl} ` +
               '--data-dir /var/lib/brood/agent'));
     }
   }

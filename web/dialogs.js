@@ -17,9 +17,10 @@ function confirmedQuery(body, warning) {
   return body?.plan_id ? `?if_plan=${body.plan_id}` : '';
 }
 
-// Resolves to null, or to {query} for the request if the user has confirmed it, which is possible
-// only if the server accepts it. `dryRun(query)` sends the request with a query that makes it a dry
-// run, and `describe(body)` makes an element of the response.
+// Resolves to null, or to {query, body} if the user has confirmed the request, which is possible
+// only if the server accepts it. `query` is for the request, and `body` is the response to its last
+// dry run. `dryRun(query)` sends the request with a query that makes it a dry run, and
+// `describe(body)` makes an element of the response.
 // `fields` is a list of [label, input or select] that the request depends on.
 export function confirmAction({title, text, confirm, danger, fields = [], dryRun, describe}) {
   const dialog = document.getElementById('dialog');
@@ -33,7 +34,7 @@ export function confirmAction({title, text, confirm, danger, fields = [], dryRun
       element('p', {}, 'Asking the server…'));
   let newest = null; // the responses to earlier dry runs are ignored
   let reviewed; // the plan that is shown, as JSON
-  let query = '';
+  let accepted = null;
 
   // Resolves to whether the server accepts the action, with the plan that was shown already.
   const check = async () => {
@@ -47,8 +48,8 @@ export function confirmAction({title, text, confirm, danger, fields = [], dryRun
     go.disabled = Boolean(error);
     if (warning) preview.prepend(element('p', {class: 'dialog-refusal'}, warning));
     go.textContent = warning ? `${confirm} and abort the release` : confirm;
-    query = confirmedQuery(body, warning);
-    reviewed = JSON.stringify([body?.plan, query]);
+    accepted = {query: confirmedQuery(body, warning), body};
+    reviewed = JSON.stringify([body?.plan, body?.version, accepted.query]);
     return !error && reviewed === before;
   };
   // The dialog may have been open for long, and a rollback would then undo another release.
@@ -71,7 +72,7 @@ export function confirmAction({title, text, confirm, danger, fields = [], dryRun
   check();
   return new Promise((resolve) => {
     dialog.addEventListener(
-        'close', () => resolve(dialog.returnValue === 'yes' ? {query} : null), {once: true});
+        'close', () => resolve(dialog.returnValue === 'yes' ? accepted : null), {once: true});
   });
 }
 

@@ -1,13 +1,14 @@
-// files.js — the saved files of a child: their versions, each of which can be downloaded or restored.
+// files.js — the data of a key or another child: its versions, each of which can be browsed,
+// downloaded and restored.
 
 import {may} from './access.js';
-import {childPath, errorOf, read, request, send} from './api.js';
+import {childPath, download, read, request, transfer_ms} from './api.js';
+import {VersionBrowser} from './browser.js';
 import {confirmAction, perform} from './dialogs.js';
-import {fieldItems} from './page.js';
-import {element, formatBytes, formatNumber, plural, redraw, tableElement, timeElement} from './format.js';
+import {dateTime, element, formatDuration, formatSize, redraw, serverNow, smallButton, tableElement} from './format.js';
+import {note} from './page.js';
 
 const poll_ms = 2000; // a save has no event
-const transfer_ms = 3600000;
 const origins = {
   save: 'saved',
   upload: 'uploaded',
@@ -16,109 +17,133 @@ const origins = {
   deletion: 'deleted'
 };
 
-function formatSize(bytes) {
-  if (bytes < 1024) return plural(bytes, 'byte');
-  return bytes < 2 ** 20 ? `${formatNumber(Math.floor(bytes / 1024))}\u00a0KiB`
-                         : formatBytes(bytes);
-}
-
-// A plain link would lack the session's header. It would also keep an interrupted archive.
-async function download(name, number) {
-  const path = `${childPath(name)}/files?version=${number}`;
-  const response = await send(path, {timeoutMs: transfer_ms});
-  if (!response.ok) throw await errorOf(response);
-  const href = URL.createObjectURL(await response.blob());
-  element('a', {href, download: `${name.replaceAll('/', '-')}-${number}.tar.zst`}).click();
-  setTimeout(() => URL.revokeObjectURL(href), 60000);
-}
-
-function downloadButton(name, number) {
-  const onclick = () => perform(() => download(name, number), `Version ${number} was downloaded.`);
-  return element('button', {
-    type: 'button',
-    class: 'button small',
-    'data-action': 'download-files',
-    'aria-label': `Download version ${number}`,
-    onclick
-  },
-      'Download');
-}
-
-async function restore(name, {number, saved_at}) {
-  const path = `${childPath(name)}/restore`;
-  const body = {version: number};
-  const confirmed = await confirmAction({
-    title: `Restore version ${number} of ${name}?`,
-    text: `Its files and stored state return to what they were at ` +
-        `${new Date(saved_at).toLocaleString()}. The current ones are kept as a version, and a ` +
-        'running process is restarted.',
-    confirm: 'Restore',
-    danger: true,
-    dryRun: () => request('POST', `${path}?dry_run`, {body})
-  });
-  if (!confirmed) return;
-  await perform(
-      () => request('POST', `${path}?wait`, {body, timeoutMs: transfer_ms}),
-      `Version ${number} was restored.`);
-}
-
-function restoreButton(name, version) {
-  return element('button', {
-    type: 'button',
-    class: 'button small',
-    'data-action': 'restore-files',
-    'aria-label': `Restore version ${version.number}`,
-    onclick: () => restore(name, version)
-  },
-      'Restore…');
-}
-
-function content(child) {
-  const {versions, error, unsaved_on} = child.files;
-  const [newest] = versions;
-  const facts = element('dl', {class: 'fields'}, ...fieldItems([
-    newest && ['Size', formatSize(newest.size_bytes)],
-    ['Last save', newest ? timeElement(newest.saved_at) : 'nothing has been saved yet'],
-    error && ['Save error', element('span', {class: 'files-error'}, error)],
-    unsaved_on && ['Unsaved changes', `only on ${unsaved_on}`],
-  ]));
-  const cells = (version) => [String(version.number),
-      timeElement(version.saved_at),
-      formatSize(version.size_bytes),
-      version.state_bytes ? formatSize(version.state_bytes) : 'none',
-      (origins[version.origin] ?? version.origin) + version.checkpoint_of.map((release) => `, before release ${release}`).join(''),
-      element('div', {class: 'page-buttons'},
-          may('operate', child) ? downloadButton(child.name, version.number) : null,
-          may('deploy', child) ? restoreButton(child.name, version) : null),
+// `plan` is a Restore of the API.
+function describeRestore({version, unchanged, gap_ms}, versions) {
+  const savedAt = versions.find(({number}) => number === version)?.saved_at;
+  const lines = [
+    element('strong', {}, `You get version ${version}${savedAt ? `, of ${dateTime(savedAt)}` : ''}.`),
+    unchanged > 0 && 'It has this data already, so nothing changes.',
+    gap_ms >= 1000 && 'No version of exactly that time is kept: changes in the ' +
+        `${formatDuration(gap_ms)} before it may be missing.`
   ];
-  const headings = ['Version', 'Saved', 'Files', 'State', 'Origin', 'Actions'];
-  return [
-    element('h3', {}, 'Files'), facts, newest ? tableElement(headings, versions.map(cells)) : ''
-  ];
+  return element('div', {}, ...lines.filter(Boolean).map((line) => element('p', {}, line)));
 }
 
 export class FilesView {
-  node = element('section', {class: 'files-view'});
-  #name = null; // of the child that is polled
-  #newest = null; // the responses to earlier requests are ignored
+  #name;
+  #child = null;
+  #chosen = null; // the number of a version; null follows the newest
+  #isClosed = false;
   #timer = 0;
+  #browser;
+  #versions = element('section', {class: 'versions'});
+  #head = element('div');
+  #content = element('section', {hidden: true}, this.#head);
+  node = element('div', {class: 'files-view'}, this.#content, this.#versions);
 
-  // With null, it shows nothing and stops polling.
-  watch(name) {
-    if (name === this.#name) return;
-    clearTimeout(this.#timer);
+  constructor(name) {
     this.#name = name;
-    this.#newest = null;
-    redraw(this.node, null, () => []);
-    if (name !== null) this.#load();
+    this.#browser = new VersionBrowser(name);
+    this.#load();
+  }
+
+  close() {
+    this.#isClosed = true;
+    clearTimeout(this.#timer);
   }
 
   async #load() {
-    const asked = read(childPath(this.#name)).catch(() => ({}));
-    this.#newest = asked;
-    const {body} = await asked;
-    if (asked !== this.#newest) return;
+    const {body} = await read(childPath(this.#name)).catch(() => ({}));
+    if (this.#isClosed) return;
     this.#timer = setTimeout(() => this.#load(), poll_ms);
-    if (body?.files) redraw(this.node, body.files, () => content(body));
+    if (!body) return;
+    this.#child = body;
+    this.#draw();
+  }
+
+  #draw() {
+    const {versions = [], error, unsaved_on} = this.#child.files ?? {};
+    const shown = versions.find(({number}) => number === this.#chosen) ?? versions[0];
+    const warn = (text) => element('p', {class: 'files-error'}, text);
+    redraw(this.#versions, [versions, error, unsaved_on, shown], () => [
+      element('div', {class: 'tool-line'}, element('h3', {}, 'Versions'),
+          shown && may('deploy', this.#child)
+              ? smallButton('restore-time', 'Restore by time…', () => this.#restoreByTime())
+              : null),
+      error ? warn(`The last save has failed: ${error}`) : '',
+      unsaved_on ? warn(`Unsaved changes are only on ${unsaved_on}.`) : '',
+      shown ? tableElement(['Version', 'Time', 'Size', 'Origin'],
+                  versions.map((version) => this.#cells(version, version === shown)))
+            : note('Nothing has been saved yet.')
+    ]);
+    this.#content.hidden = !shown;
+    if (!shown) return;
+    redraw(this.#head, [shown.number, shown.replaced_at], () => [this.#headLine(shown)]);
+    if (!may('operate', this.#child)) return;
+    if (!this.#browser.node.isConnected) this.#content.append(this.#browser.node);
+    this.#browser.show(shown);
+  }
+
+  #cells({number, saved_at, replaced_at, size_bytes, state_bytes, origin, checkpoint_of, lost}, isShown) {
+    const onclick = () => {
+      this.#chosen = replaced_at ? number : null;
+      this.#draw();
+      this.#head.querySelector('h3').focus();
+    };
+    const label = {'aria-label': `Show version ${number}`, 'aria-current': isShown && 'true'};
+    const facts = [origins[origin] ?? origin, lost && 'damaged',
+        ...checkpoint_of.map((release) => `before release ${release}`)];
+    return [
+      String(number),
+      element('button', {type: 'button', class: 'link', onclick, ...label}, dateTime(saved_at)),
+      formatSize(size_bytes + state_bytes), facts.filter(Boolean).join(', ')
+    ];
+  }
+
+  #headLine({number, replaced_at}) {
+    const save = () => perform(
+        () => download(`${childPath(this.#name)}/files?version=${number}`,
+            `${this.#name.replaceAll('/', '-')}-${number}.tar.zst`),
+        `Version ${number} was downloaded.`);
+    const restore = () => this.#restore(`to version ${number}`, [], () => ({version: number}));
+    return element('div', {class: 'tool-line'},
+        element('h3', {tabindex: '-1'}, `Version ${number}${replaced_at ? '' : ', the newest'}`),
+        may('operate', this.#child)
+            ? smallButton('download-files', 'Download all', save)
+            : element('p', {}, 'Reading its files and state needs the right “operate”.'),
+        may('deploy', this.#child) ? smallButton('restore-files', 'Restore…', restore) : null);
+  }
+
+  #restoreByTime() {
+    const value = dateTime(serverNow()).replace(' ', 'T');
+    const input = element('input', {type: 'datetime-local', step: 1, required: true, value});
+    // The end of that second, so that the time in the list of versions selects that version.
+    const wanted = () => {
+      const time = Date.parse(input.value);
+      if (Number.isNaN(time)) throw new Error('Enter a date and a time.');
+      return {at: new Date(time + 999).toISOString()};
+    };
+    const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+    this.#restore('as it was at a time', [[`As it was at (${zone})`, input]], wanted);
+  }
+
+  // `wanted()` returns a RestoreRequest. The server says which version that is, and exactly the
+  // version that the user has confirmed is restored.
+  async #restore(title, fields, wanted) {
+    const path = `${childPath(this.#name)}/restore`;
+    const confirmed = await confirmAction({
+      title: `Restore ${this.#name} ${title}?`,
+      text: 'Its files and stored state are replaced. The present ones are kept as a version, and ' +
+          'a running process is restarted.',
+      confirm: 'Restore',
+      danger: true,
+      fields,
+      dryRun: async () => request('POST', `${path}?dry_run`, {body: wanted()}),
+      describe: (plan) => describeRestore(plan, this.#child.files.versions)
+    });
+    if (!confirmed) return;
+    const {version} = confirmed.body;
+    const send = () => request('POST', `${path}?wait`, {body: {version}, timeoutMs: transfer_ms});
+    if (await perform(send, `Version ${version} was restored.`)) this.#chosen = null;
   }
 }

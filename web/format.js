@@ -32,15 +32,23 @@ export const applicationOf = (spec) =>
 export const applicationAddress = (name) => `#/application/${encodeURIComponent(name)}`;
 export const workloadAddress = (name, tab) =>
     `#/workload/${encodeURIComponent(name)}${tab ? `/${tab}` : ''}`;
-// A worker is a child named SERVICE/KEY.
+// A key is a child named SERVICE/KEY.
 export function childAddress(name, tab) {
   const [, service, key] = /^([^/]*)\/(.*)$/s.exec(name) ?? [];
   const path = key ? `key/${service}/${encodeURIComponent(key)}` : `child/${encodeURIComponent(name)}`;
   return `#/${path}${tab ? `/${tab}` : ''}`;
 }
+export const isAsleep = (child) => Boolean(child.key) && child.state === 'stopped';
 export const nodeAddress = (name) => `#/node/${encodeURIComponent(name)}`;
 export const childLink = (name, tab) => element('a', {href: childAddress(name, tab)}, name);
 export const workloadLink = (name) => element('a', {href: workloadAddress(name)}, name);
+
+export const smallButton = (action, label, onclick, attributes = {}) => element('button',
+    {type: 'button', class: 'button small', 'data-action': action, onclick, ...attributes}, label);
+
+// `id` is that of one of the cluster's servers.
+export const serverName = (cluster, id) =>
+    cluster?.servers.find((server) => String(server.id) === String(id))?.machine ?? `server ${id}`;
 
 export const tag = (text) => (text ? element('span', {class: 'tag'}, text) : null);
 
@@ -84,6 +92,11 @@ export function formatBytes(bytes) {
   if (bytes >= 2 ** 30) return `${formatNumber(Math.floor(bytes / 2 ** 30 * 100) / 100)}\u00a0GiB`;
   const mebibytes = bytes / 2 ** 20;
   return `${mebibytes < 10 ? Math.floor(mebibytes * 10) / 10 : Math.floor(mebibytes)}\u00a0MiB`;
+}
+
+export function formatSize(bytes) {
+  if (bytes < 1024) return plural(bytes, 'byte');
+  return bytes < 2 ** 20 ? `${formatNumber(Math.floor(bytes / 1024))}\u00a0KiB` : formatBytes(bytes);
 }
 
 export const formatCores = (millis) =>
@@ -145,6 +158,9 @@ export function absoluteTime(time) {
   const date = new Date(time);
   return Number.isNaN(date.getTime()) ? '' : `${date.toLocaleString()} (${time})`;
 }
+
+// "2027-01-09 21:38:11", in this machine's time zone.
+export const dateTime = (time) => new Date(time).toLocaleString('sv-SE');
 
 export function clockTime(time) {
   const date = new Date(time);
@@ -212,16 +228,6 @@ export function describeExit(exit) {
   return exit.code === null || exit.code === undefined ? '' : `exit code ${exit.code}`;
 }
 
-// The moment that the child's present state is about; null where none is known. For some states
-// only an event has it: `change` is the event of the child's last change of state, if any.
-export function stateSince(child, change) {
-  if (['unknown', 'lost', 'pending'].includes(child.state))
-    return change?.state === child.state ? change.at : null;
-  if (['running', 'starting', 'stopping'].includes(child.state)) return child.started_at;
-  if (child.state === 'backoff') return child.restart_at ?? child.last_exit?.at ?? null;
-  return child.last_exit?.at ?? null;
-}
-
 // What to print in the reason column: the server's words, or else what is known.
 export function reasonOf(child) {
   if (child.reason) return child.reason;
@@ -233,4 +239,25 @@ export function reasonOf(child) {
 // The parameters of a key, as "name=value".
 export const parameterTexts = ({parameters}) =>
     Object.entries(parameters ?? {}).map(([name, value]) => `${name}=${value}`);
-export const parameterRows = (worker) => parameterTexts(worker).map((text) => ['Parameter', text]);
+export const parameterRows = (key) => parameterTexts(key).map((text) => ['Parameter', text]);
+
+// A command to copy.
+export function commandLine(text) {
+  const button = element('button', {
+    type: 'button',
+    class: 'button small',
+    onclick: async () => {
+      try {
+        await navigator.clipboard.writeText(text);
+        setText(button, 'Copied');
+      } catch {
+        setText(
+            button, 'Select it'); // no clipboard on a page without TLS; the text can be selected
+        getSelection().selectAllChildren(button.previousSibling);
+      }
+      setTimeout(() => setText(button, 'Copy'), 2000);
+    }
+  },
+      'Copy');
+  return element('div', {class: 'command-line'}, element('code', {}, text), button);
+}

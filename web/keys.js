@@ -1,14 +1,15 @@
-// keys.js — the keys of an on-demand service: as a grid, and as a list in which one can be created.
+// keys.js — the keys of an on-demand service: as a grid, and as a list that can be searched.
 
 import {may} from './access.js';
 import {read, remove, request, servicePath} from './api.js';
 import {confirmAction, perform} from './dialogs.js';
-import {childAddress, element, formatDuration, formatNumber, parameterTexts, plural, redraw, stateElement, tableElement, timeElement, workloadAddress} from './format.js';
+import {childAddress, element, formatDuration, formatNumber, formatSize, parameterTexts, plural, redraw, smallButton, stateElement, tableElement, timeElement, workloadAddress} from './format.js';
 import {note} from './page.js';
 import {childSquare, groupSquares, lookOf, scaleFor} from './squares.js';
 
 const page_size = 25;
 const band_max = 300; // squares for the keys of one kind
+const typing_ms = 150;
 const poll_ms = 2000; // a write to a state has no event
 
 const listPath = (service) => `${servicePath(service)}/keys`;
@@ -65,22 +66,22 @@ export class KeyGrid {
 
 // ---- the list
 
-const button = (action, label, onclick, attributes = {}) => element('button',
-    {type: 'button', class: 'button small', 'data-action': action, onclick, ...attributes}, label);
+const dataSize = ({data_bytes}) => (data_bytes === null ? 'local files' : formatSize(data_bytes));
 
-function workerCells(worker) {
+function keyCells(item) {
   return [
-    element('a', {class: 'key-link', href: childAddress(worker.name)}, worker.key),
-    stateElement(worker.asleep ? 'asleep' : worker.state),
-    worker.node ?? '–',
-    parameterTexts(worker).join(' ') || '–',
-    plural(worker.state_bytes, 'byte'),
-    timeElement(worker.slept_at),
+    element('a', {class: 'key-link', href: childAddress(item.name)}, item.key),
+    stateElement(item.asleep ? 'asleep' : item.state),
+    dataSize(item),
+    item.node ?? '–',
+    parameterTexts(item).join(' ') || '–',
+    timeElement(item.slept_at),
   ];
 }
 
 export class KeysView {
   #service;
+  #part = ''; // of the names that are listed
   #cursors = ['']; // of the pages up to the one that is shown
   #newest = null; // the responses to earlier requests are ignored
   #timer = 0;
@@ -91,20 +92,16 @@ export class KeysView {
     // A browser would resolve the segments "." and "..", and so request another resource.
     const input = element('input', {
       type: 'search',
-      placeholder: 'Key',
-      'aria-label': 'Key',
+      placeholder: 'Part of a name, or a new key',
+      'aria-label': 'Part of a name, or a new key',
+      oninput: () => this.#find(input.value),
       required: true,
       pattern: '(?!\\.\\.?$).*'
     });
-    const onsubmit = (event) => {
-      event.preventDefault();
-      location.hash = childAddress(`${service.name}/${input.value}`);
-    };
     const create = () => input.reportValidity() && createKey(this.#service, input.value);
     this.node = element('div', {class: 'keys-view'},
-        element('form', {class: 'keys-line', onsubmit}, input,
-            element('button', {type: 'submit', class: 'button'}, 'Look up'),
-            may('operate', service) ? button('create-key', 'Create…', create, {class: 'button'}) : null),
+        element('div', {class: 'tool-line'}, input,
+            may('operate', service) ? smallButton('create-key', 'Create…', create, {class: 'button'}) : null),
         this.#body);
     this.#turnTo(['']);
   }
@@ -118,6 +115,13 @@ export class KeysView {
     this.#newest = null;
   }
 
+  // Each search examines the service's keys, so it waits for a pause in the typing.
+  #find(part) {
+    this.close();
+    this.#part = part;
+    this.#timer = setTimeout(() => this.#turnTo(['']), typing_ms);
+  }
+
   #turnTo(cursors) {
     this.close();
     this.#cursors = cursors;
@@ -126,12 +130,14 @@ export class KeysView {
   }
 
   async #load() {
-    const query = `limit=${page_size}&cursor=${encodeURIComponent(this.#cursors.at(-1))}`;
+    const query = `limit=${page_size}&cursor=${encodeURIComponent(this.#cursors.at(-1))}` +
+        (this.#part && `&q=${encodeURIComponent(this.#part)}`);
     const asked = read(`${listPath(this.#service.name)}?${query}`).catch((error) => ({error}));
     this.#newest = asked;
     const {body, error} = await asked;
     if (asked !== this.#newest) return;
-    this.#timer = setTimeout(() => this.#load(), poll_ms);
+    // A search among a million keys is too costly to repeat.
+    if (!this.#part) this.#timer = setTimeout(() => this.#load(), poll_ms);
     if (error) this.#drawNote(error.message);
     else this.#drawPage(body);
   }
@@ -143,16 +149,18 @@ export class KeysView {
   #drawPage({items, next_cursor}) {
     const cursors = this.#cursors;
     const total = this.#service.replicas + this.#service.sleeping;
-    redraw(this.#body, [items, next_cursor, total], () => {
-      if (items.length === 0 && cursors.length === 1) return [note('There are no keys.')];
-      const pager = element('div', {class: 'keys-line'},
-          element('span', {}, `${plural(total, 'key')}, page ${formatNumber(cursors.length)}`),
-          button('previous', 'Previous', () => this.#turnTo(cursors.slice(0, -1)),
+    redraw(this.#body, [items, next_cursor, total, this.#part], () => {
+      if (items.length === 0 && cursors.length === 1 && !next_cursor)
+        return [note(this.#part ? `No key has “${this.#part}” in its name.` : 'There are no keys.')];
+      const what = this.#part ? `Keys with “${this.#part}”` : plural(total, 'key');
+      const pager = element('div', {class: 'tool-line'},
+          element('span', {}, `${what}, page ${formatNumber(cursors.length)}`),
+          smallButton('previous', 'Previous', () => this.#turnTo(cursors.slice(0, -1)),
               {disabled: cursors.length === 1}),
-          button('next', 'Next', () => this.#turnTo([...cursors, next_cursor]),
+          smallButton('next', 'Next', () => this.#turnTo([...cursors, next_cursor]),
               {disabled: !next_cursor}));
-      const headings = ['Key', 'State', 'Node', 'Parameters', 'Stored', 'Fell asleep'];
-      return [pager, tableElement(headings, items.map(workerCells))];
+      const headings = ['Key', 'State', 'Data', 'Node', 'Parameters', 'Fell asleep'];
+      return [pager, tableElement(headings, items.map(keyCells))];
     });
   }
 }
@@ -201,13 +209,13 @@ export async function deleteKey(service, key, retentionMs) {
     location.hash = workloadAddress(service, 'keys');
 }
 
-// The rows for the page of a key. `worker` is a Worker of the API, or null.
-export function keyRows(worker) {
-  if (!worker) return [];
-  const {url, state_bytes, slept_at, alarm_at, inbox} = worker;
+// The rows for the page of a key. `details` is the response from keyPath, or null.
+export function keyRows(details) {
+  if (!details) return [];
+  const {name, url, slept_at, alarm_at, inbox} = details;
   return [
     url && ['URL', element('a', {href: url, target: '_blank', rel: 'noopener', id: 'key-url'}, url)],
-    state_bytes > 0 && ['Stored state', plural(state_bytes, 'byte')],
+    ['Data', element('a', {href: childAddress(name, 'data')}, dataSize(details))],
     slept_at && ['Fell asleep', timeElement(slept_at)],
     alarm_at && ['Alarm', timeElement(alarm_at)],
     inbox && ['Inbox', `${inbox.waiting} waiting, ${inbox.set_aside} set aside`],

@@ -1,8 +1,8 @@
 # web: the dashboard and the API's description, compiled into the program as a table of files.
 WEB_FILES = web/index.html web/style.css web/favicon.svg web/app.js web/access.js web/api.js web/tabs.js web/store.js web/problems.js web/format.js \
-	web/children.js web/cluster.js web/rollouts.js web/child.js web/runs.js web/services.js web/logs.js web/dialogs.js \
+	web/finder.js web/cluster.js web/rollouts.js web/child.js web/runs.js web/services.js web/logs.js web/dialogs.js \
 	web/page.js web/events.js web/jobs.js web/node.js web/usage.js web/applications.js web/releases.js \
-	web/editor.js web/files.js web/keys.js web/overload.js web/plan.js web/searches.js web/workload.js \
+	web/browser.js web/editor.js web/files.js web/keys.js web/overload.js web/plan.js web/searches.js web/workload.js \
 	web/squares.js web/traffic.js web/vendor/uPlot.esm.js web/vendor/uPlot.min.css
 noinst_LIBRARIES += web/libweb.a
 web_libweb_a_SOURCES = web/web_files.c web/web_files.h

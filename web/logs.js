@@ -45,9 +45,9 @@ export class LogView {
   #stream = element('select', {'aria-label': 'Stream', onchange: () => this.#open()},
       ...['both', 'stdout', 'stderr'].map(
           (value) => element('option', {value}, value === 'both' ? 'Both streams' : value)));
-  #epoch = element('select', {'aria-label': 'Epoch', hidden: true, onchange: () => this.#open()},
+  #node = element('select', {'aria-label': 'Node', hidden: true, onchange: () => this.#open()},
       element('option', {value: ''}, 'Latest output'));
-  #epochs = new Set(); // that #epoch offers
+  #nodes = new Set(); // that #node offers
   #rest = ''; // a line that has not ended yet
   #last = null; // its element
   #following = false; // a response is open, and more may come
@@ -75,13 +75,13 @@ export class LogView {
       if (this.#paused) this.#resume();
     }, {passive: true});
     this.node = element('div', {class: 'log-view'},
-        element('div', {class: 'log-tools'}, this.#search, this.#stream, this.#epoch),
+        element('div', {class: 'log-tools'}, this.#search, this.#stream, this.#node),
         element('div', {class: 'log-tools'},
             element('label', {class: 'check'}, this.#follow, 'Follow'), toggle('Wrap', 'wrap'),
             toggle('Times', 'times'), this.#found, this.#status),
         this.#output);
     this.#open();
-    if (!merged) this.loadEpochs();
+    if (!merged) this.loadNodes();
     watchStreaming(() => mayStream() ? this.#resume() : this.#pause(), this.#closed.signal);
   }
 
@@ -97,7 +97,7 @@ export class LogView {
   }
 
   #pause() {
-    if (this.#epoch.value) return; // that response ends by itself
+    if (this.#node.value) return; // that response ends by itself
     this.#stop();
     this.#paused = true;
     setText(this.#status, 'Paused until you use this window');
@@ -122,14 +122,14 @@ export class LogView {
   }
 
   // The latest output comes from one node. The events tell where the earlier output is.
-  async loadEpochs() {
+  async loadNodes() {
     const page = await read(`${this.#path}/events?limit=1000`).catch(() => null);
     for (const {epoch, node} of page?.body.items ?? []) {
-      if (!epoch || !node || this.#epochs.has(epoch)) continue;
-      this.#epochs.add(epoch);
-      this.#epoch.firstChild.after(element('option', {value: epoch}, `Epoch ${epoch} on ${node}`));
+      if (!epoch || !node || this.#nodes.has(node)) continue;
+      this.#nodes.add(node);
+      this.#node.firstChild.after(element('option', {value: node}, `Output on ${node}`));
     }
-    this.#epoch.hidden = this.#epochs.size < 2;
+    this.#node.hidden = this.#nodes.size < 2;
   }
 
   // Reads from the tail, and again after the response has broken off.
@@ -138,13 +138,13 @@ export class LogView {
     this.#paused = false;
     const abort = new AbortController();
     this.#abort = abort;
-    const epoch = this.#epoch.value;
+    const node = this.#node.value;
     const query = `stream=${this.#stream.value}&timestamps&` +
         (this.#merged ? `tail=${merged_tail}&` : `tail=${tail}&incarnations&`) +
-        (epoch ? `epoch=${epoch}` : 'follow');
+        (node ? `node=${encodeURIComponent(node)}` : 'follow');
     if (this.#query !== query) this.#clear();
     this.#query = query;
-    if (!epoch && !mayStream()) {
+    if (!node && !mayStream()) {
       this.#pause();
       return;
     }
@@ -155,21 +155,21 @@ export class LogView {
       if (!response.ok) throw await errorOf(response);
       this.#clear();
       this.#output.toggleAttribute('data-read', true);
-      this.#following = !epoch;
-      if (epoch) setText(this.#status, '');
+      this.#following = !node;
+      if (node) setText(this.#status, '');
       else this.#showFollowing();
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       for (let part; !(part = await reader.read()).done && !abort.signal.aborted;)
         this.#append(part.value);
-      if (epoch || abort.signal.aborted) return;
+      if (node || abort.signal.aborted) return;
       setText(this.#status, 'Stream ended; reconnecting…');
     } catch (error) {
       if (abort.signal.aborted) return;
       this.#output.removeAttribute('data-read');
       setText(this.#status,
           error instanceof TypeError ? 'This server cannot be reached' : error.message);
-      // The output of that epoch is gone, so a retry would get the same response.
-      if (epoch && (error.status === 404 || error.status === 409)) return;
+      // The output on that node is gone, so a retry would get the same response.
+      if (node && (error.status === 404 || error.status === 409)) return;
     }
     this.#following = false;
     this.#timer = setTimeout(() => this.#open(), retry_ms);
@@ -203,11 +203,10 @@ export class LogView {
   // With a mark before it, if another process has written the line before.
   #addLine(line) {
     const [head = '', replica = '', epoch, incarnation, time] = prefix.exec(line) ?? [];
-    const process = epoch ? `epoch ${epoch}, start ${incarnation}` : this.#process;
-    if (process !== this.#process) {
-      this.#output.append(element('span', {class: 'log-mark'}, process));
-      this.#process = process;
-    }
+    const process = epoch ? `${epoch}.${incarnation}` : this.#process;
+    if (this.#process && process !== this.#process)
+      this.#output.append(element('span', {class: 'log-mark'}, 'Started again'));
+    this.#process = process;
     const row = element('span', {class: 'log-line'},
         time && element('time', {datetime: time, title: absoluteTime(time)}, `${clockTime(time)} `),
         element('span'));

@@ -132,8 +132,8 @@ export class NodePage extends Page {
     if (box.contains(document.activeElement)) return; // a redraw would take the focus away
     redraw(box, [shown, matches], () => matches === 0 ? [note('This node has no children.')] : [
       tableElement(['Child', 'State', 'CPU', 'Memory'], shown.map(cells)),
-      element('a', {href: `#/children?node=${encodeURIComponent(this.name)}`},
-          `Show ${plural(matches, 'child', 'children')} in the table`)
+      element('a', {href: `#/search?node=${encodeURIComponent(this.name)}`},
+          `List ${plural(matches, 'child', 'children')}`)
     ]);
   }
 

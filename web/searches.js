@@ -11,7 +11,8 @@ const names_max = 50; // the address must stay short
 export const byNames = (names) =>
     names.length > 0 ? {names: [...new Set(names)].slice(0, names_max).sort().join()} : null;
 
-// A response ends at about 1 MiB, so a range of large children takes several.
+// A response ends at about 1 MiB, so a range of large children takes several. The result also has
+// the `offset` and the other `parameters` that it answers.
 export async function searchChildren({offset = 0, limit = 100, ...others}) {
   const items = [];
   for (;;) {
@@ -20,7 +21,7 @@ export async function searchChildren({offset = 0, limit = 100, ...others}) {
     const {body} = await read(`v1/search?${query.toString().replaceAll('+', '%20')}`);
     items.push(...body.items);
     if (body.items.length === 0 || items.length >= Math.min(limit, body.matches - offset))
-      return {...body, items, offset};
+      return {...body, items, offset, parameters: others};
   }
 }
 

@@ -18,7 +18,6 @@ const large_children = 1000; // with more, the list of problems can be costly
 const large_problems_ms = 10000;
 const retry_min_ms = 1000;
 const retry_max_ms = 10000;
-const removals = new Set(['removed']);
 const workload_topics = new Set(['child', 'service', 'rollout']);
 const placements = new Set(['assigned', 'unassigned', 'removed']);
 
@@ -44,10 +43,8 @@ export class Store extends EventTarget {
   missingService = ''; // the selected workload, if the server does not have it
   nodes = [];
   cluster = null;
-  applications = [];
   problems = {items: [], omitted: 0}; // as GET /v1/problems has them, or with an `error`
   events = []; // newest first
-  stateChanges = new Map(); // for each child, the newest event that changed its state
   heardAt = 0; // when the server last responded to a poll
   loaded = false; // the first full load is done
   leaderless = false; // the last read had to be served without a leader
@@ -63,7 +60,7 @@ export class Store extends EventTarget {
   #changes = new Set();
   #polledIndex = 0;
   #pollDue = 0;
-  #listsDue = 0; // before this, a poll leaves out the nodes and applications
+  #listsDue = 0; // before this, a poll leaves out the nodes
   #problemsDue = 0; // likewise for the problems
   #selectedService = '';
   #servicesStale = true; // the next poll reads them
@@ -78,7 +75,7 @@ export class Store extends EventTarget {
 
   // How many children the cluster has, how many of them should run, and how many do.
   get totals() {
-    return this.searches.result('table');
+    return this.searches.result('totals');
   }
 
   // What a token's scope must cover. For a workload that is not loaded, `application` is assumed.
@@ -87,6 +84,7 @@ export class Store extends EventTarget {
   }
 
   start() {
+    this.searches.watch('totals', {kind: 'keyless', limit: 1});
     this.#reload();
     this.#pollLater(poll_ms);
     watchStreaming(() => {
@@ -228,9 +226,6 @@ export class Store extends EventTarget {
       const nodes = [];
       await readPages('v1/nodes', (items) => nodes.push(...items));
       this.nodes = nodes;
-      const applications = [];
-      await readPages('v1/applications?settings=true', (items) => applications.push(...items));
-      this.applications = applications;
     } catch (error) {
       this.#listsDue = 0;
       throw error;
@@ -379,11 +374,6 @@ export class Store extends EventTarget {
   #record(event) {
     // A rollout sends one for each step, and its card shows all that they say.
     if (event.topic === 'rollout' && event.type === 'progress') return;
-    if (event.topic === 'child') {
-      if (removals.has(event.type)) this.stateChanges.delete(event.name);
-      else if (event.state && event.state !== this.stateChanges.get(event.name)?.state)
-        this.stateChanges.set(event.name, event);
-    }
     this.events.unshift(event);
     if (this.events.length > events_max) this.events.length = events_max;
     this.#changed('events');

@@ -144,9 +144,9 @@ class Overview {
     redraw(this.#squares, shown, () => replicaSquares(shown));
     redraw(this.#replicas, [shown, matches], () => {
       if (matches === 0) return this.#grid ? [] : [note('There are no replicas.')];
-      const headings = [this.#grid ? 'Worker' : 'Replica', 'State', 'Node', 'Release', 'Restarts'];
-      const rest = element('a', {href: `#/children?q=${encodeURIComponent(service.name)}`},
-          `Find all ${formatNumber(matches)} in the table of children`);
+      const headings = [this.#grid ? 'Key' : 'Replica', 'State', 'Node', 'Release', 'Restarts'];
+      const rest = element('a', {href: `#/search?workload=${encodeURIComponent(service.name)}`},
+          `List all ${formatNumber(matches)}`);
       return [tableElement(headings, shown.map(replicaCells)), matches > shown.length ? rest : ''];
     });
   }

@@ -1,6 +1,7 @@
 """The dashboard in a real browser against a real cluster. The tests share both, and later ones use
 the children of earlier ones, so run the whole file."""
 
+import datetime
 import json
 import os
 import re
@@ -81,19 +82,9 @@ class View:
     def go(self, place):
         self.browser.run("location.hash = arguments[0];", place)
 
-    def cell(self, name, column):
-        return self.browser.text(f'#children-body tr[data-name="{name}"] .column-{column}')
-
-    def wait_cell(self, name, column, wanted, seconds=DEADLINE_S):
-        return self.browser.wait(
-            'const cell = document.querySelector(`#children-body tr[data-name="${arguments[0]}"] '
-            ".column-${arguments[1]}`); return cell !== null && cell.textContent === arguments[2];",
-            name,
-            column,
-            wanted,
-            seconds=seconds,
-            what=f"{column} of {name} is {wanted}",
-        )
+    def wait_row(self, name, *cells):
+        """Waits until the search shows the name, followed by these cells."""
+        self.wait_text(f'#results tr:has(a[href$="/{name}"])', "".join((name, *cells)))
 
     def wait_text(self, selector, part, seconds=DEADLINE_S):
         return self.browser.wait(
@@ -115,7 +106,7 @@ class View:
         wait_until(f"{selector} shows {wanted}", are_shown, every=0.1)
 
     def rows(self):
-        return self.browser.texts("#children-body tr[data-name] .column-name")
+        return self.browser.texts("#results td:first-child")
 
     def click(self, selector):
         self.browser.click(selector)
@@ -228,7 +219,7 @@ def test_the_page_shows_fault_tolerance_and_a_maintenance_warning(view):
     )
 
 
-def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(view):
+def test_an_on_demand_service_is_one_line_that_leads_to_its_keys(view):
     path, card = "/v1/services/dash-room", '#application-list [data-name="dash-room"]'
     view.go("#/")
     view.api.ask("PUT", path, {"count": "on_demand", "command": ["/bin/sleep", "1000"]})
@@ -237,13 +228,12 @@ def test_an_on_demand_service_is_one_line_that_leads_to_its_workers(view):
     view.wait_text(card, "1 asleep")
     view.click(f"{card} > a")
     view.wait_text(".replicas", awake)
-    view.go("#/children")
-    view.wait_text("#children-empty", "Select a service")
     view.shot("service-on-demand")
+    view.go("#/")
     view.api.ask("DELETE", f"{path}?purge&wait")
 
 
-def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
+def test_keys_are_listed_in_pages_found_and_deleted(view):
     path, browser = "/v1/services/dash-keys", view.browser
     command = ["/bin/sh", "-c", 'echo "hello $BROOD_KEY"']
     view.api.ask("PUT", path, {"count": "on_demand", "command": command, "channel": True})
@@ -258,98 +248,124 @@ def test_keys_are_listed_in_pages_looked_up_and_deleted(view):
     view.click("[data-action=next]")
     view.wait_text(".keys-view", "page 2")
     assert len(first) == 25 and len(set(first + browser.texts(".key-link"))) == 27
-    browser.type(".keys-line input", "user7@example.com")
-    view.click(".keys-line [type=submit]")
+    browser.type(".keys-view input", "7@ex")
+    view.wait_texts(".key-link", ["user17@example.com", "user7@example.com"])
+    view.wait_text(".keys-view tbody", "user17@example.comasleep12 bytes")
+    view.click('.key-link[href*="/user7"]')
     view.wait_text("#page-title", "dash-keys/user7@example.com")
     view.wait_text(".page-state", "asleep")
-    view.wait_text("#page-panel", "Stored state")
+    view.wait_text("#page-panel", "Data11 bytes")
+    assert not re.search("epoch|incarnation|index", browser.text("#page"), re.IGNORECASE)
+    view.click("#tab-data")
+    view.wait_text(".version-state", '"total": 7')
     view.click("#tab-logs")
     view.wait_text(".log", "hello user7@example.com")
     assert browser.run("return location.hash;") == "#/key/dash-keys/user7%40example.com/logs"
     view.click("#page [data-action=remove]")
     view.confirm()
     view.wait_text(".keys-view", "26 keys")
-    view.go("#/children")
+    view.go("#/")
     view.api.ask("DELETE", f"{path}?purge&wait")
 
 
-def test_the_versions_of_saved_files_are_listed_and_downloaded(view):
-    path, browser = "/v1/services/dash-files", view.browser
+def test_the_files_and_the_state_of_any_version_are_shown_and_restored_by_time(view, tmp_path):
+    def upload(files):
+        view.api.ask("PUT", "/v1/children/dash-files%2Fann/files?replace", archive(files))
+        return view.api.child("dash-files%2Fann")["files"]["versions"][0]
+
+    def choose_time(time_text):
+        browser.run(
+            "const input = document.querySelector('#dialog input');"
+            "input.value = new Date(arguments[0]).toLocaleString('sv-SE').replace(' ', 'T');"
+            "input.dispatchEvent(new Event('input', {bubbles: true}));",
+            time_text,
+        )
+
+    path, browser, names = "/v1/services/dash-files", view.browser, ".version-files td:first-child"
     script = 'truncate -s 9T "$BROOD_DATA_DIR/large"; exec sleep 100000'
-    spec = {"count": "on_demand", "saves": {"interval": "1s"}}
+    spec = {"count": "on_demand", "channel": True, "saves": {"interval": "1s"}}
     view.api.ask("PUT", path, spec | {"command": ["/bin/sh", "-c", script]})
-    view.api.ask("PUT", "/v1/children/dash-files%2Fann/files", archive({"page": bytes(3072)}))
-    browser.open(view.api.server + "/#/key/dash-files/ann")
-    view.wait_text(".files-view table", "3\u00a0KiB")
+    directory, disguised = "<img src=x onerror=attacked=1> #?&%2F+", "a\u202etxt.exe\n"
+    state = json.dumps({"state": {"id": 2**53 + 1, "note": MARKUP}}).encode()
+    files = {".brood-state.json": state, f"{directory}/page.html": MARKUP.encode(), disguised: b""}
+    first = upload(files)
+    next_second = int(datetime.datetime.fromisoformat(first["saved_at"]).timestamp()) + 1
+    wait_until("a time can tell the versions apart", lambda: time.time() > next_second)
+    second = upload({f"{number:03}": bytes(32) for number in range(101)})
+
+    # The times are the browser's, and not those of UTC.
+    browser.devtools("Emulation.setTimezoneOverride", timezoneId="Asia/Kathmandu")
+    browser.devtools("Browser.setDownloadBehavior", behavior="allow", downloadPath=str(tmp_path))
+    view.go("#/key/dash-files/ann/data")
+    view.wait_text(".versions table", "3\u00a0KiB")
+    view.wait_text(".version-state", "There is none")
+    view.click(".version-files [data-action=next]")
+    view.wait_texts(names, ["100"])
+
+    view.click(f'[aria-label="Show version {first["number"]}"]')
+    view.wait_texts(names, [f"{directory}/", "a\\u202etxt.exe\\u000a"])
+    view.wait_text(".version-state", str(2**53 + 1))
+    view.wait_text(".version-state", "<script>")
+    view.click(f"{names} button")
+    view.click('[aria-label="Download page.html"]')
+    view.click("[data-action=download-files]")
+    wanted = {"page.html", f"dash-files-ann-{first['number']}.tar.zst"}
+    wait_until("both are downloaded", lambda: wanted <= set(os.listdir(tmp_path)))
+    assert (tmp_path / "page.html").read_text() == MARKUP
+    assert browser.run("return !window.attacked && !document.querySelector('#page :is(img, script)');")
+
+    view.click("[data-action=restore-time]")
+    view.wait_text("#dialog[open] .dialog-preview", f"You get version {second['number']},")
+    choose_time("2020-01-01T00:00:00Z")
+    browser.find("#dialog .dialog-refusal")
+    browser.find("#dialog button[value=yes]:disabled")
+    choose_time(first["saved_at"])
+    view.confirm(f"You get version {first['number']},")
+    view.wait_text(".versions tr:has([aria-current])", "restored")
+    assert view.api.ask("GET", f"{path}/keys/ann/state")["id"] == 2**53 + 1
+    browser.devtools("Emulation.setTimezoneOverride", timezoneId="")
+
     view.api.ask("PUT", f"{path}/keys/ann?async")
     view.wait_text(".files-error", "saves.exclude")
-    browser.run("document.querySelector('.files-view').scrollIntoView();")
     view.shot("files")
-    browser.run(
-        "window.realClick = HTMLAnchorElement.prototype.click;"
-        "HTMLAnchorElement.prototype.click = function() { window.downloaded = this.download; };"
-    )
-    view.click("[data-action=download-files]")
-    browser.wait("return /^dash-files-ann-[0-9]+[.]tar[.]zst$/.test(window.downloaded);")
-    browser.run("HTMLAnchorElement.prototype.click = window.realClick;")
-    view.go("#/children")
+    view.go("#/")
     view.api.ask("DELETE", f"{path}?purge&wait")
 
 
 def test_a_new_child_appears_without_a_reload(view):
     view.api.put("dash-ticker", ["/bin/sh", "-c", TICKER], meta={"note": MARKUP}, groups=["dash"])
     view.api.put("dash-sleeper", ["/bin/sleep", "100000"])
-    view.go("#/children?q=dash-")
-    view.wait_cell("dash-ticker", "state", "running")
-    view.wait_cell("dash-sleeper", "state", "running")
-    child = view.api.child("dash-ticker")
-    view.wait_cell("dash-ticker", "pid", str(child["pid"]))
-    view.wait_cell("dash-ticker", "node", child["node"])
+    view.go("#/search?q=dash-")
+    for name in ("dash-ticker", "dash-sleeper"):
+        view.wait_row(name, "running", view.api.child(name)["node"])
 
 
-def test_search_and_filters_narrow_the_table(view):
+def test_the_search_finds_a_child_by_part_of_its_name_or_by_its_node(view):
     browser = view.browser
-    view.go("#/children")
+    view.go("#/nodes")
     browser.press("/")
-    assert (
-        browser.run("return document.activeElement.id;") == "search"
-    ), "/ does not focus the search"
-    browser.type("#search", "dash-sle")
-    browser.wait("return document.querySelectorAll('#children-body tr[data-name]').length === 1;")
-    assert view.rows() == ["dash-sleeper"], f"shown: {view.rows()}"
-    assert "q=dash-sle" in browser.run("return location.hash;"), "the search is not in the address"
+    for character in "h-sle":
+        browser.press(character)
+    view.wait_text("#results", "1 match with “h-sle”")
+    assert view.rows() == ["dash-sleeper"]
+    view.click("#results a")
+    view.wait_text("#page-title", "dash-sleeper")
     browser.press("Escape")
-    browser.wait(
-        "return document.getElementById('search').value === '';", what="Escape clears the search"
-    )
+    browser.wait("return location.hash === '#/search?q=h-sle';", what="Escape returns to the search")
     node = view.api.child("dash-sleeper")["node"]
-    view.go(f"#/children?q=dash-&node={node}")
-    view.wait_cell("dash-sleeper", "node", node)
-    browser.wait(
-        "return [...document.querySelectorAll('#children-body tr[data-name] .column-node')]"
-        ".every((cell) => cell.textContent === arguments[0]);",
-        node,
-    )
-    assert "dash-sleeper" in view.rows(), f"shown: {view.rows()}"
-    view.go("#/children?q=no-such-child-anywhere")
-    view.wait_text("#children-empty", "No child matches")
-    view.go("#/children")
+    view.go(f"#/search?node={node}")
+    view.wait_text("#results", f"on the node “{node}”")
+    assert set(browser.texts("#results td:nth-child(3)")) == {node}
+    view.go("#/search?q=no-such-child-anywhere")
+    view.wait_text("#results", "0 matches")
 
 
 def test_a_crash_shows_up_live(view):
     before = view.api.child("dash-sleeper")
-    view.go("#/children?q=dash-")
-    view.wait_cell("dash-sleeper", "pid", str(before["pid"]))
+    view.go("#/search?q=dash-")
+    view.wait_row("dash-sleeper", "running", before["node"], "0")
     os.kill(before["pid"], signal.SIGKILL)
-    view.browser.wait(
-        "const row = document.querySelector('#children-body tr[data-name=\"dash-sleeper\"]');"
-        "return row.querySelector('.column-state').textContent === 'running'"
-        " && row.querySelector('.column-pid').textContent !== arguments[0]"
-        " && Number(row.querySelector('.column-restarts').textContent) === arguments[1];",
-        str(before["pid"]),
-        (before["restarts"] or 0) + 1,
-        what="the new pid and the restart are shown",
-    )
+    view.wait_row("dash-sleeper", "running", before["node"], "1")
 
 
 def test_a_failed_child_is_listed_as_a_problem_with_its_reason(view):
@@ -388,9 +404,9 @@ def test_markup_stays_text_everywhere(view):
 
 def test_the_page_of_a_child_shows_fields_spec_and_timeline(view):
     browser = view.browser
-    view.go("#/children?q=dash-ticker")
-    view.wait_cell("dash-ticker", "state", "running")
-    browser.click('#children-body tr[data-name="dash-ticker"] a')
+    view.go("#/search?q=dash-ticker")
+    view.wait_row("dash-ticker", "running")
+    browser.click('#results a[href$="/dash-ticker"]')
     child = view.api.child("dash-ticker")
     view.wait_text("#page-panel", str(child["pid"]))
     view.wait_text("#page-panel", str(child["fence"]))
@@ -484,9 +500,8 @@ def test_the_log_has_times_a_search_and_marks_between_starts(view):
     os.kill(first["pid"], signal.SIGKILL)
     browser.wait("return document.querySelectorAll('.log-line').length === 4;")
     lines = log_lines(view)
-    for line, start in ((lines[0], 1), (lines[3], 2)):
-        assert line.startswith(f"epoch {first['epoch']}, start {start}"), f"shown: {lines}"
-    assert re.fullmatch(r"\d\d:\d\d:\d\d Cache is cold", lines[5]), f"shown: {lines}"
+    assert lines[2] == "Started again", f"shown: {lines}"
+    assert re.fullmatch(r"\d\d:\d\d:\d\d Cache is cold", lines[4]), f"shown: {lines}"
     view.shot("log-starts")
 
     browser.type(".log-tools [type=search]", "cache")
@@ -494,13 +509,13 @@ def test_the_log_has_times_a_search_and_marks_between_starts(view):
     assert browser.texts(".log mark") == ["Cache"] * 2, "the matches are not highlighted"
     view.shot("log-search")
     browser.click(".log-tools [name=times]")
-    assert log_lines(view)[1::2] == ["Cache is cold"] * 2, f"shown: {log_lines(view)}"
+    assert log_lines(view)[::2] == ["Cache is cold"] * 2, f"shown: {log_lines(view)}"
 
     view.api.ask("POST", "/v1/children/dash-daemon/move?wait=running")
     view.go("#/child/dash-daemon")
     view.click("#tab-logs")
     view.wait_text(".log", f"listening on {view.api.child('dash-daemon')['node']}")
-    view.click(f".log-tools option[value='{first['epoch']}']")
+    view.click(f".log-tools option[value='{first['node']}']")
     view.wait_text(".log", f"listening on {first['node']}")
 
 
@@ -632,36 +647,17 @@ def test_a_refused_action_shows_the_error_from_the_server(view):
     view.expect_refusal("no-such-node")
 
 
-def test_the_table_can_be_navigated_by_keyboard(view):
-    browser = view.browser
-    view.go("#/children?q=dash-")
-    browser.wait("return document.getElementById('page').hidden;")
-    browser.wait("return document.querySelectorAll('#children-body tr[data-name]').length >= 3;")
-    rows = view.rows()
-    browser.run("document.activeElement.blur();")
-    browser.press("j")
-    browser.press("ArrowDown")
-    browser.press("k")
-    selected = browser.run("return document.querySelector('tr[data-selected]')?.dataset.name;")
-    assert selected in rows, f"nothing is selected, but {selected}"
-    browser.press("Enter")
-    view.wait_text("#page-title", selected)
-    browser.press("Escape")
-    browser.wait("return document.getElementById('page').hidden;")
-    assert "q=dash-" in browser.run("return location.hash;"), "the search was forgotten"
-
-
-def test_remove_takes_a_child_off_the_table(view):
-    view.go("#/child/dash-broken")
+def test_remove_takes_a_child_out_of_the_search(view):
+    view.go("#/search?q=dash-")
+    view.wait_row("dash-broken", "failed")
+    view.click('#results a[href$="/dash-broken"]')
     view.wait_text("#page-title", "dash-broken")
     view.browser.click('#page [data-action="remove"]')
     view.confirm()
     view.wait_text(".page-reason", "Child not found")
     view.browser.press("Escape")
-    view.browser.wait(
-        "return document.querySelector('#children-body tr[data-name=\"dash-broken\"]') === null;",
-        what="its row is gone",
-    )
+    view.wait_row("dash-sleeper")
+    assert "dash-broken" not in view.rows()
 
 
 def roll_out(view, script, **update):
@@ -865,7 +861,7 @@ def test_the_layout_fits_a_phone_in_light_and_dark_mode(view):
         browser.scheme(scheme)
         browser.size(1440, 900)
         browser.wait("return innerWidth === 1440;")
-        view.go("#/children")
+        view.go("#/")
         browser.wait("return document.getElementById('page').hidden;")
         view.shot(f"overview-{scheme}")
         browser.size(400, 860, mobile=True)
@@ -873,7 +869,7 @@ def test_the_layout_fits_a_phone_in_light_and_dark_mode(view):
             "applications",
             "rollouts",
             "jobs",
-            "children",
+            "search?q=dash-",
             "nodes",
             "events",
             "child/dash-ticker",
@@ -890,7 +886,7 @@ def test_the_layout_fits_a_phone_in_light_and_dark_mode(view):
                 wait_graphs(view)
             view.shot(f"phone-{re.sub('[/?=]', '-', place)}-{scheme}")
     browser.size(1440, 900)
-    view.go("#/children")
+    view.go("#/")
 
 
 def test_nothing_was_written_to_the_console(view):
@@ -899,10 +895,11 @@ def test_nothing_was_written_to_the_console(view):
     provoked = (
         "/dash-sleeper/move?dry_run - Failed to load",
         "/rollback?dry_run - Failed to load",
+        "/restore?dry_run - Failed to load",
         "/dash-broken - Failed to load",
     )
     # These were removed while their pages were open, so any request for them may come too late.
-    removed = re.compile(r"[/=]dash-(broken|cron|keys|room|single|web-2)\b.* status of 404")
+    removed = re.compile(r"[/=]dash-(broken|cron|files|keys|room|single|web-2)\b.* status of 404")
     messages = [
         entry["message"]
         for entry in view.browser.console()
@@ -915,7 +912,7 @@ def test_nothing_was_written_to_the_console(view):
 
 def test_the_page_reports_a_lost_connection_and_reconnects(view):
     browser = view.browser
-    view.go("#/children?q=dash-")
+    view.go("#/search?q=dash-")
     browser.devtools("Network.enable")
     conditions = {"latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
     browser.devtools("Network.emulateNetworkConditions", offline=True, **conditions)
@@ -925,54 +922,5 @@ def test_the_page_reports_a_lost_connection_and_reconnects(view):
     view.api.put("dash-later", ["/bin/sleep", "100000"])
     browser.devtools("Network.emulateNetworkConditions", offline=False, **conditions)
     view.wait_text("#live-text", "Live")
-    view.wait_cell("dash-later", "state", "running")
+    view.wait_row("dash-later", "running")
     browser.console()  # the failed requests of this check
-
-
-def test_a_long_table_renders_only_the_visible_rows(view):
-    browser = view.browser
-    view.go("#/children")
-    names = [f"dash-bulk-{number:03}" for number in range(200)]
-    view.api.ask(
-        "POST",
-        "/v1/apply",
-        {
-            "children": [
-                {"name": name, "command": ["/bin/true"], "restart": "temporary"} for name in names
-            ]
-        },
-    )
-    try:
-        view.wait_text("#state-chips", "All")
-        browser.wait(
-            "return Number(document.querySelector('#state-chips .chip .count').textContent"
-            ".replaceAll(',', '')) >= 200;",
-            what="all children are counted",
-        )
-        rows = browser.run("return document.querySelectorAll('#children-body tr').length;")
-        assert rows < 80, f"{rows} rows are in the page"
-        view.shot("long-table")
-        browser.run("performance.clearResourceTimings();")
-        last = sorted(
-            child["spec"]["name"]
-            for child in view.api.ask("GET", "/v1/children?limit=1000")["items"]
-        )[-1]
-        browser.wait(
-            "scrollTo(0, document.body.scrollHeight);"
-            "return document.querySelector(`#children-body "
-            'tr[data-name="${arguments[0]}"]`) !== null;',
-            last,
-            what="the last row is there when scrolled to",
-        )
-        urls = browser.run("return performance.getEntriesByType('resource').map((e) => e.name);")
-        assert not [url for url in urls if "/v1/children?" in url]
-        ranges = [re.search(r"/v1/search.*offset=\d+&limit=(\d+)", url) for url in urls]
-        assert max(int(found[1]) for found in ranges if found) <= 150
-    finally:
-        for name in names:
-            view.api.ask("DELETE", f"/v1/children/{name}")
-    browser.run("scrollTo(0, 0);")
-    browser.wait(
-        "return !document.querySelector('#children-body').textContent.includes('dash-bulk-');",
-        what="removed children leave the table",
-    )

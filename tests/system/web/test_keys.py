@@ -24,6 +24,10 @@ assert not os.environ.get("BROOD_KEY", "").startswith("broken"), "the notebook i
 os.chdir(os.environ["BROOD_DATA_DIR"])
 http.server.ThreadingHTTPServer(("127.0.0.1", int(os.environ["PORT"])), Handler).serve_forever()
 """
+FILL_NOTEBOOK = (
+    "mkdir -p attachments drafts; seq 40000 >notes.db; seq 300 >shopping.md; seq 900 >travel.md"
+)
+STATE = {"title": "Ann's notebook", "pinned": ["travel.md"], "visits": 42}
 PROGRAM = {"command": ["/usr/bin/python3", "-c", SERVER], "expose": True}
 NOTES = PROGRAM | {
     "name": "notes",
@@ -61,7 +65,7 @@ def create_sleepers(cluster, count):
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parameters(keys=700, load_s=0)
+@pytest.mark.parameters(keys=1001, load_s=0)
 @pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=2)
 def test_releases_keys_and_requests_are_shown_as_pictures(
     axe, cluster, options, screenshots  # noqa: F811
@@ -77,7 +81,7 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
             time.sleep(0.02)
 
     def write_page(text):
-        script = f'echo {text} >"$BROOD_DATA_DIR/page"'
+        script = f'cd "$BROOD_DATA_DIR"; echo {text} >page; {FILL_NOTEBOOK}'
         assert cluster.run("exec", "notes/ann", "--", "sh", "-c", script).returncode == 0
         assert cluster.run("stop", "notes/ann").returncode == 0
 
@@ -108,7 +112,7 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         page.audit("canary-chart")
 
         page.go("#/workload/notes/keys")
-        browser.type(".keys-line input", "ann")
+        browser.type(".keys-view input", "ann")
         page.click("[data-action=create-key]")
         browser.type("#dialog input[name=theme]", "dark")
         page.confirm()
@@ -123,12 +127,23 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         page.click("[data-action=start]")
         page.wait_text(".page-state", "running")
         write_page("second")
+        cluster.api("PUT", "/v1/services/notes/keys/ann/state", STATE)
+        page.click("#tab-data")
+        page.wait_text(".version-state", "Ann's notebook")
+        page.wait_text(".version-files", "travel.md")
+        page.audit("key-data")
+        page.click("[data-action=restore-time]")
+        page.wait_text("#dialog[open]", "You get version")
+        page.audit("key-restore")
+        browser.press("Escape")
         assert visit("ann--notes", "/page").text == "second\n"
-        page.click(f'[aria-label="Restore version {first}"]')
-        page.confirm()
+        page.click(f'[aria-label="Show version {first}"]')
+        page.click("[data-action=restore-files]")
+        page.confirm(f"You get version {first},")
         page.wait_text(".files-view", "restored")
         wait_until("it is restored", lambda: visit("ann--notes", "/page").text == "first\n")
         page.wait_text(".page-state", "running")
+        page.click("#tab-overview")
         page.audit("key")
         page.click("[data-action=stop]")
         page.confirm()
@@ -136,11 +151,11 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
 
         # Creating a key that exists only opens its page. A PUT would replace its parameters.
         page.go("#/workload/notes/keys")
-        browser.type(".keys-line input", "ann")
+        browser.type(".keys-view input", "ann")
         page.click("[data-action=create-key]")
         page.wait_text("#page-title", "notes/ann")
         page.go("#/key/notes/ann,old")
-        page.wait_text("#page", "not found")
+        page.wait_text("#page", "no such key")
         page.go("#/key/notes/ann")
         page.wait_text(".page-state", "asleep")
 
@@ -153,8 +168,23 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         page.wait_text("[data-band=asleep]", f"{options.keys + 1:,} asleep each square is")
         assert len(browser.texts(".key-grid .square")) <= 304
         page.audit("keys")
+        page.click("#tab-keys")
+        browser.type(".keys-view input", "n")
+        page.wait_texts(".key-link", ["ann", "broken-1", "broken-2"])
+        page.audit("key-list")
 
-        # However many problems there are, the first application stays on the screen.
+        # The search finds sleeping keys, and says so if there are too many.
+        browser.type("#search", "user-")
+        page.wait_text("#results", "1,000 matches with “user-”. Some sleeping keys were not")
+        shown = page.rows()
+        page.click("#results [data-action=next]")
+        wait_until("the next page is shown", lambda: not set(shown) & set(page.rows()))
+        browser.type("#search", "69")
+        page.wait_text("#results", "with “user-69”")
+        page.wait_row("user-69", "asleep")
+        page.audit("search")
+
+        # Problems of one kind take one line, so the first application stays on the screen.
         for number in range(7):
             cluster.put({"name": f"lost-{number}", "command": ["/no/such/program"]}, wait=None)
         page.go("#/")

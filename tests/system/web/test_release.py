@@ -42,8 +42,8 @@ def axe(options):
 class Page(View):
     def audit(self, name):
         for device, width, height, scheme in (
-            ("phone", 400, 860, "dark"),
-            ("desktop", 1440, 900, "light"),
+            ("phone", 390, 844, "dark"),
+            ("desktop", 1360, 900, "light"),
         ):
             self.browser.size(width, height, mobile=device == "phone")
             self.browser.scheme(scheme)
