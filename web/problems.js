@@ -2,7 +2,7 @@
 // server decides what is a problem; the page adds only that it cannot ask the server.
 // Pure: no page, no requests.
 
-import {applicationAddress, childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, serverName, workloadAddress} from './format.js';
+import {applicationAddress, childAddress, clockTime, formatDuration, formatNumber, nodeAddress, plural, workloadAddress} from './format.js';
 import {byNames} from './searches.js';
 
 const members_max = 50; // of the problems with one code, so many are listed
@@ -61,9 +61,6 @@ function serverProblems(store, now) {
   // These have a line or a rollout's card of their own.
   const isRepeated = ({code}) => (store.leaderless && code === 'no_leader') ||
       code === 'promotion_awaited' || code === 'rollout_waiting';
-  const named = (item) => item.subject_type === 'server' && /^\d+$/.test(item.subject)
-      ? {...item, subject: serverName(store.cluster, item.subject)}
-      : item;
   const lineOf = (item) => ({
     key: item.id,
     level: levels[item.severity],
@@ -76,7 +73,7 @@ function serverProblems(store, now) {
   return [
     store.leaderless && noLeaderProblem(store, now),
     error && {key: 'unread', title: 'Cannot load the list of problems', reason: sentence(error)},
-    ...foldByCode(items.filter((item) => !isRepeated(item)).map(named), lineOf), omitted > 0 && {
+    ...foldByCode(items.filter((item) => !isRepeated(item)), lineOf), omitted > 0 && {
       key: 'omitted',
       title: plural(omitted, 'more problem'),
       reason: 'There are too many to list.',
