@@ -109,8 +109,7 @@ export class ChildPage extends Page {
     this.#logs?.close();
     this.#logs = null;
     this.#watchUsage(false);
-    this.#files?.close();
-    this.#files = null;
+    this.#closeData();
   }
 
   // Called whenever children have changed.
@@ -154,8 +153,14 @@ export class ChildPage extends Page {
     if (!this.#files.node.isConnected) this.parts.panel.replaceChildren(this.#files.node);
   }
 
+  #closeData() {
+    this.#files?.close();
+    this.#files = null;
+  }
+
   #drawMissing() {
     this.#drawn = null;
+    this.#closeData();
     this.drawHead({
       reason: this.#isKey ? 'There is no such key. The search finds a key by part of its name.'
                           : 'Child not found. It may have been removed.'
