@@ -36,10 +36,12 @@ export class FilesView {
   #isClosed = false;
   #timer = 0;
   #browser;
-  #versions = element('section', {class: 'versions'});
+  #summary = element('div');
+  #list = element('div', {class: 'version-list'});
+  #versions = element('section', {class: 'versions'}, this.#summary, this.#list);
   #head = element('div');
   #content = element('section', {hidden: true}, this.#head);
-  node = element('div', {class: 'files-view'}, this.#content, this.#versions);
+  node = element('div', {class: 'files-view'}, this.#versions, this.#content);
 
   constructor(name) {
     this.#name = name;
@@ -65,20 +67,22 @@ export class FilesView {
     const {versions = [], error, unsaved_on} = this.#child.files ?? {};
     const shown = versions.find(({number}) => number === this.#chosen) ?? versions[0];
     const warn = (text) => element('p', {class: 'files-error'}, text);
-    redraw(this.#versions, [versions, error, unsaved_on, shown], () => [
+    redraw(this.#summary, [Boolean(shown), error, unsaved_on], () => [
       element('div', {class: 'tool-line'}, element('h3', {}, 'Versions'),
           shown && may('deploy', this.#child)
               ? smallButton('restore-time', 'Restore by time…', () => this.#restoreByTime())
               : null),
       error ? warn(`The last save has failed: ${error}`) : '',
-      unsaved_on ? warn(`Unsaved changes are only on ${unsaved_on}.`) : '',
+      unsaved_on ? warn(`Unsaved changes are only on ${unsaved_on}.`) : ''
+    ]);
+    redraw(this.#list, [versions, shown], () => [
       shown ? tableElement(['Version', 'Time', 'Size', 'Origin'],
                   versions.map((version) => this.#cells(version, version === shown)))
             : note('Nothing has been saved yet.')
     ]);
     this.#content.hidden = !shown;
     if (!shown) return;
-    redraw(this.#head, [shown.number, shown.replaced_at], () => [this.#headLine(shown)]);
+    redraw(this.#head, shown.number, () => [this.#headLine(shown)]);
     if (!may('operate', this.#child)) return;
     if (!this.#browser.node.isConnected) this.#content.append(this.#browser.node);
     this.#browser.show(shown);
@@ -90,7 +94,7 @@ export class FilesView {
       this.#draw();
       this.#head.querySelector('h3').focus();
     };
-    const label = {'aria-label': `Show version ${number}`, 'aria-current': isShown && 'true'};
+    const label = {'data-version': number, 'aria-current': isShown && 'true'};
     const facts = [origins[origin] ?? origin, lost && 'damaged',
         ...checkpoint_of.map((release) => `before release ${release}`)];
     return [
@@ -100,14 +104,14 @@ export class FilesView {
     ];
   }
 
-  #headLine({number, replaced_at}) {
+  #headLine({number}) {
     const save = () => perform(
         () => download(`${childPath(this.#name)}/files?version=${number}`,
             `${this.#name.replaceAll('/', '-')}-${number}.tar.zst`),
         `Version ${number} was downloaded.`);
     const restore = () => this.#restore(`to version ${number}`, [], () => ({version: number}));
     return element('div', {class: 'tool-line'},
-        element('h3', {tabindex: '-1'}, `Version ${number}${replaced_at ? '' : ', the newest'}`),
+        element('h3', {tabindex: '-1'}, `Version ${number}`),
         may('operate', this.#child)
             ? smallButton('download-files', 'Download all', save)
             : element('p', {}, 'Reading its files and state needs the right “operate”.'),

@@ -124,6 +124,7 @@ class View:
 
     def shot(self, name):
         if self.screenshots:
+            self.browser.run("document.getElementById('toasts').replaceChildren();")
             self.browser.screenshot(os.path.join(self.screenshots, name + ".png"))
 
 
@@ -302,7 +303,7 @@ def test_the_files_and_the_state_of_any_version_are_shown_and_restored_by_time(v
     view.click(".version-files [data-action=next]")
     view.wait_texts(names, ["100"])
 
-    view.click(f'[aria-label="Show version {first["number"]}"]')
+    view.click(f'[data-version="{first["number"]}"]')
     view.wait_texts(names, [f"{directory}/", "a\\u202etxt.exe\\u000a"])
     view.wait_text(".version-state", str(2**53 + 1))
     view.wait_text(".version-state", "<script>")

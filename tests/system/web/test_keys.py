@@ -1,5 +1,5 @@
 """In Chromium: the pictures of an application with replicas and keys, on a secured cluster.
-`--set keys=100000 --screenshots=DIRECTORY` makes the screenshots for the documentation."""
+`--set load_s=60 --screenshots=DIRECTORY` makes the screenshots for the documentation."""
 
 import concurrent.futures
 import time
@@ -137,7 +137,7 @@ def test_releases_keys_and_requests_are_shown_as_pictures(
         page.audit("key-restore")
         browser.press("Escape")
         assert visit("ann--notes", "/page").text == "second\n"
-        page.click(f'[aria-label="Show version {first}"]')
+        page.click(f'[data-version="{first}"]')
         page.click("[data-action=restore-files]")
         page.confirm(f"You get version {first},")
         page.wait_text(".files-view", "restored")
