@@ -313,7 +313,9 @@ def test_the_files_and_the_state_of_any_version_are_shown_and_restored_by_time(v
     wanted = {"page.html", f"dash-files-ann-{first['number']}.tar.zst"}
     wait_until("both are downloaded", lambda: wanted <= set(os.listdir(tmp_path)))
     assert (tmp_path / "page.html").read_text() == MARKUP
-    assert browser.run("return !window.attacked && !document.querySelector('#page :is(img, script)');")
+    assert browser.run(
+        "return !window.attacked && !document.querySelector('#page :is(img, script)');"
+    )
 
     view.click("[data-action=restore-time]")
     view.wait_text("#dialog[open] .dialog-preview", f"You get version {second['number']},")
@@ -352,7 +354,9 @@ def test_the_search_finds_a_child_by_part_of_its_name_or_by_its_node(view):
     view.click("#results a")
     view.wait_text("#page-title", "dash-sleeper")
     browser.press("Escape")
-    browser.wait("return location.hash === '#/search?q=h-sle';", what="Escape returns to the search")
+    browser.wait(
+        "return location.hash === '#/search?q=h-sle';", what="Escape returns to the search"
+    )
     node = view.api.child("dash-sleeper")["node"]
     view.go(f"#/search?node={node}")
     view.wait_text("#results", f"on the node “{node}”")
