@@ -128,7 +128,7 @@ export class FilesView {
       return {at: new Date(time + 999).toISOString()};
     };
     const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-    this.#restore('as it was at a time', [[`As it was at (${zone})`, input]], wanted);
+    this.#restore('to an earlier time', [[`As it was at (${zone})`, input]], wanted);
   }
 
   // `wanted()` returns a RestoreRequest. The server says which version that is, and exactly the

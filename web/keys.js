@@ -136,6 +136,11 @@ export class KeysView {
     this.#newest = asked;
     const {body, error} = await asked;
     if (asked !== this.#newest) return;
+    // In a large service, a page of a search can end before it has a match.
+    if (body?.items.length === 0 && body.next_cursor) {
+      this.#turnTo(this.#cursors.with(-1, body.next_cursor));
+      return;
+    }
     // A search among a million keys is too costly to repeat.
     if (!this.#part) this.#timer = setTimeout(() => this.#load(), poll_ms);
     if (error) this.#drawNote(error.message);
@@ -150,7 +155,7 @@ export class KeysView {
     const cursors = this.#cursors;
     const total = this.#service.replicas + this.#service.sleeping;
     redraw(this.#body, [items, next_cursor, total, this.#part], () => {
-      if (items.length === 0 && cursors.length === 1 && !next_cursor)
+      if (items.length === 0 && cursors.length === 1)
         return [note(this.#part ? `No key has “${this.#part}” in its name.` : 'There are no keys.')];
       const what = this.#part ? `Keys with “${this.#part}”` : plural(total, 'key');
       const pager = element('div', {class: 'tool-line'},
