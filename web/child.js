@@ -39,9 +39,9 @@ function scheduleRows({spec, schedule}) {
 function keyButtons(child) {
   const awake = [
     ['stop', 'Put to sleep'], ['restart', 'Restart'],
-    child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null, ['move', 'Move']
+    child.state === 'running' && child.spec.reload ? ['reload', 'Reload'] : null
   ];
-  return [...(isAsleep(child) ? [['start', 'Wake']] : awake), ['remove', 'Delete…']]
+  return [...(isAsleep(child) ? [['start', 'Wake']] : awake), ['move', 'Move'], ['remove', 'Delete…']]
       .filter((action) => action && may('operate', child));
 }
 

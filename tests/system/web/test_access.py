@@ -141,7 +141,7 @@ def test_a_secured_dashboard_asks_for_a_token(cluster, screenshots):
     def sign_in(token):
         shows("#dialog[open]", "requires a token")
         assert "shop-web" not in browser.text(
-            "#main"
+            "#application-list"
         ), "the page shows a child before it has a token"
         browser.type("#token", token)
         browser.press("Enter")

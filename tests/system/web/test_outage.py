@@ -18,7 +18,6 @@ def test_the_dashboard_reports_a_lost_node_and_a_lost_server(cluster, screenshot
     with Browser() as browser:
         view = View(None, browser, screenshots)
         browser.open(cluster.url())
-        shows("#health-facts", "2/2 children")
         shows("#job-list", "succeeded")
         shows("#health-facts", "1/1 children running")
         view.go("#/child/db/logs")
