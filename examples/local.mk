@@ -17,7 +17,7 @@ dist_stacks_DATA = examples/recipes/database.yaml examples/recipes/dns.yaml exam
 	examples/recipes/front.yaml examples/recipes/proxy.Caddyfile examples/recipes/proxy-login.cfg \
 	examples/recipes/code-server.yaml examples/recipes/gitea.yaml examples/recipes/jupyterlab.yaml \
 	examples/recipes/puma.yaml examples/recipes/sidekiq.yaml examples/recipes/uvicorn.yaml \
-	examples/recipes/guestbook.py examples/recipes/web-stack.yaml
+	examples/recipes/guestbook.py examples/recipes/new-login.sh examples/recipes/web-stack.yaml
 nodist_examples_DATA = examples/installed/hello.json examples/installed/hello-node.json
 EXTRA_DIST += examples/hello.json.in examples/hello-node.json.in
 

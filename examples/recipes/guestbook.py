@@ -2,6 +2,7 @@
 visits. Run as a program, it migrates the database."""
 
 import contextlib
+import os
 
 import psycopg2
 
@@ -10,8 +11,9 @@ MIGRATION = "create table if not exists visits (at timestamptz default now())"
 
 
 def execute(statement):
-    # The PG* variables say where the database is.
-    with contextlib.closing(psycopg2.connect("")) as connection, connection:
+    # Without a URL, the PG* variables say where the database is.
+    url = os.environ.get("DATABASE_URL", "")
+    with contextlib.closing(psycopg2.connect(url)) as connection, connection:
         cursor = connection.cursor()
         cursor.execute(statement)
         return cursor.fetchone()[0] if cursor.description else None
