@@ -1,4 +1,6 @@
 #include "agent/usage/process_watch.h"
+#include "agent/isolation/decide/gateway_program.h"
+#include "agent/launch/decide/runner_program.h"
 #include "agent/usage/sampler.h"
 #include "lib/base/each.h"
 #include "lib/base/replaced_code.h"
@@ -67,6 +69,23 @@ static void publish(struct process_watch *watch)
 
 /* ---------------------------------------------------------------- a round */
 
+/* Like the warden, a child's runner and gateway are meant to outlast an upgrade of brood. They are
+ * never older than the warden, so the finding about that covers them. */
+static bool is_helper(const char *path)
+{
+    return g_str_has_suffix(path, "/" RUNNER_PROGRAM) || g_str_has_suffix(path, "/" GATEWAY_PROGRAM);
+}
+
+static void examine_child(const GArray *pids, struct finding *finding)
+{
+    for (guint i = 0; i < MIN(pids->len, PROCESSES_PER_CHILD_MAX); i++) {
+        char path[REPLACED_PATH_SIZE];
+        if (!replaced_code_find(g_array_index(pids, pid_t, i), path) || is_helper(path)) continue;
+        g_strlcpy(finding->path, path, sizeof finding->path);
+        return;
+    }
+}
+
 static void examine(void *data)
 {
     struct round *round = data;
@@ -74,11 +93,9 @@ static void examine(void *data)
     replaced_code_find(getppid(), round->own.warden);
     g_autoptr(GPtrArray) processes = sampler_list_processes(round->targets);
     for (guint i = 0; i < round->targets->len; i++) {
-        const GArray *pids = processes->pdata[i];
         struct finding *finding = &round->findings[i];
         finding->subject = g_array_index(round->targets, struct sampler_target, i).subject;
-        for (guint k = 0; k < MIN(pids->len, PROCESSES_PER_CHILD_MAX); k++)
-            if (replaced_code_find(g_array_index(pids, pid_t, k), finding->path)) break;
+        examine_child(processes->pdata[i], finding);
     }
 }
 

@@ -252,8 +252,8 @@ ROW(WEAK_CONTAINMENT, WARNING, NODE, "A node runs children without cgroups",
     "give the agent a writable cgroup v2, on Linux 5.14 or later; its log names the obstacle")
 ROW(AGENT_OUTDATED_CODE, WARNING, NODE, "An agent runs a replaced program or library",
     "run 'brood agent reload' on the node; its children keep running")
-ROW(WARDEN_OUTDATED_CODE, WARNING, NODE, "A warden runs a replaced program or library",
-    "run 'brood node drain {}', restart the agent's service, and run 'brood node uncordon {}'")
+ROW(WARDEN_OUTDATED_CODE, INFO, NODE, "A warden runs a replaced program or library",
+    "the next reboot replaces it; that can wait until just before the next upgrade")
 ROW(NODE_DEPARTED, WARNING, NODE, "A node is lost, but nothing depends on it",
     "restart the node's agent; if the node is permanently gone, run: brood machine rm {}")
 ROW(NODE_DRAINED, INFO, NODE, "A node is draining or drained",

@@ -70,7 +70,8 @@ def test_replaced_code_is_reported_until_its_process_restarts(cluster):
     shutil.copy("/bin/sh", program)
     script = f"{program} -c 'echo started; sleep 1000; true'; true"
     cluster.put({"name": "app", "command": ["/bin/sh", "-c", script]})
-    cluster.put({"name": "other", **SLEEPER})
+    hooks = {"after_stop": [{"command": ["/bin/true"]}]}
+    cluster.put({"name": "keeps-its-runner", "hooks": hooks, **SLEEPER})
     wait_until("the subprocess runs", lambda: "started" in cluster.run("logs", "app").stdout)
     os.unlink(program)
     shutil.copy("/bin/sh", program)
@@ -84,3 +85,4 @@ def test_replaced_code_is_reported_until_its_process_restarts(cluster):
     data = os.path.join(cluster.data, "agent-n1")
     subprocess.run([cluster.brood, "agent", "reload", "--data-dir", data], check=True)
     wait_for(*own)
+    assert "warden_outdated_code" not in cluster.problems("warning")
