@@ -263,6 +263,11 @@ void evaluate_stranded_keys(struct evaluation *evaluation, const char *event, ui
         g_autoptr(GPtrArray) stranded = service_stranded_keys(state, service);
         EACH_POINTER (const struct stranded_keys, keys, stranded) {
             if (!have_needed_node(state, keys, node)) continue;
+            bool is_abandoned = keys->node != NULL && state_node(state, node) == NULL;
+            if (is_abandoned) {
+                evaluation_warn(evaluation, "%s: %s", keys->first->name, keys->text);
+                continue;
+            }
             evaluation_note(evaluation, "%s: %s", keys->first->name, keys->text);
             if (copy_has_failed(keys->first->rare->copy_state))
                 evaluation_note(evaluation, "%s is not moved, because its save has failed: %s",

@@ -1,6 +1,7 @@
 /* machine_verdict.c — the verdict on removing a machine. */
 #include "controlplane/decide/token_review.h"
 #include "controlplane/decide/verdict/evaluation.h"
+#include "lib/model/advice.h"
 #include "raft_fsm/store/data_claims.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/drift.h"
@@ -68,15 +69,18 @@ static void record_remaining_work(struct evaluation *evaluation)
     }
 }
 
-/* Nothing but an operator can start what is bound to the machine, so there is no grace period. */
+/* A machine with bound data is removed only once the operator has abandoned that data. The children
+ * that wait for it are then the expected result, and not a failure of the removal. */
 static void evaluate_stranded(struct evaluation *evaluation)
 {
     const char *name = evaluation->expected->name;
     EACH_CHILD (child, walk_unconverged(evaluation->state, NULL)) {
         if (child->node == NULL && child_wants_to_run(child) &&
             g_strcmp0(child_bound_node(child), name) == 0)
-            evaluation_find(evaluation, OUTCOME(UNPLACED), 0, "%s was removed, but %s cannot start",
-                            name, child->name);
+            evaluation_warn(evaluation,
+                            "%s cannot start, because its data was on %s; to start it without that "
+                            "data, run 'brood child move %s --rebind'",
+                            child->name, name, advice_word(child->name).text);
     }
     evaluate_stranded_keys(evaluation, "was removed", 0);
 }

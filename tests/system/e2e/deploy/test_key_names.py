@@ -120,7 +120,10 @@ def test_a_drain_a_removal_and_the_status_report_a_sleeper_that_cannot_wake(clus
     assert cluster.problems("error") == {}
 
     assert name in brood(cluster, "machine", "rm", "n2", exits=4)
-    assert f"{name} cannot wake" in brood(cluster, "machine", "rm", "n2", "--abandon-data", exits=5)
+    brood(cluster, "run", "db", "--files", "local", "--require", "node == n2", "--", "sleep", "999")
+    removal = brood(cluster, "machine", "rm", "n2", "--abandon-data")
+    assert f"{name}: it cannot wake" in removal and "brood child move db --rebind" in removal
+    brood(cluster, "rm", "db")
     problem = cluster.problems("error")["data_unavailable"]
     advised = problem.rpartition("run 'brood ")[2].rpartition("' to")[0]
     words = subprocess.check_output(["sh", "-c", "printf '%s\\n' " + advised], text=True)
