@@ -149,6 +149,16 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
 
+/* A rebind away from a removed node starts the child without the data that a recovered spec could
+ * harm, so the operator need not confirm that spec with a second request. */
+static bool starts_afresh(const struct state *state, const struct child_record *child,
+                          const Brood__ChildRequest *command)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    return command->kind == BROOD__CHILD_REQUEST__KIND__MOVE && command->rebind &&
+           binding != NULL && state_node(state, binding->node) == NULL;
+}
+
 /* The others need a process. Only a start wakes the worker. */
 static bool applies_to_sleeper(const Brood__ChildRequest *command)
 {
@@ -317,7 +327,8 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         break;
     default: break;
     }
-    if (starts_process(old, command->kind) && child_is_in_doubt(next) &&
+    bool confirms_spec = starts_process(old, command->kind) || starts_afresh(state, old, command);
+    if (confirms_spec && child_is_in_doubt(next) &&
         (child_risks_downgrade(old) ? !old->rare->recovery->differs : old->node == NULL)) {
         next->rare->recovery->unconfirmed = false;
         if (event == NULL) event = "start";
