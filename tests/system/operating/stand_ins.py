@@ -1,9 +1,10 @@
-"""Stands in for `systemctl` and `ssh` on the machines of test_operating.py: it controls the
-services according to their units, and runs commands on other machines."""
+"""Stands in for `systemctl`, `ssh` and `apt-get` on the machines of test_operating.py: it controls
+the services according to their units, runs commands on other machines, and installs brood."""
 
 import os
 import re
 import select
+import shutil
 import signal
 import socket
 import subprocess
@@ -12,7 +13,9 @@ import sys
 ROOT = os.path.realpath(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", ".."))
 PATIENCE_S = 100
 NODES = ["m1", "m2", "m3", "m4"]
-MACHINES = {name: f"10.0.0.{name[1]}" for name in NODES} | {"desk": "10.0.0.100"}
+REPLACEMENTS = ["m5", "m6", "m7"]
+MACHINES = {name: f"10.0.0.{name[1]}" for name in NODES + REPLACEMENTS} | {"desk": "10.0.0.100"}
+PROGRAMS = ["brood", "brood-warden", "brood-runner", "brood-unpack", "brood-gateway"]
 
 
 def unit_setting(service, key):
@@ -64,7 +67,7 @@ def systemctl(verb, *arguments):
     if verb == "disable":  # only brood's own services ever run here
         return
     for service in (argument for argument in arguments if not argument.startswith("-")):
-        control("start" if "--now" in arguments else verb, service)
+        control("start" if "--now" in arguments else verb, service.removesuffix(".service"))
 
 
 def control(verb, service):
@@ -72,6 +75,8 @@ def control(verb, service):
         service_stop(service)
     if verb in ("start", "restart") and not is_started(service):
         service_start(service)
+    if verb == "is-active" and not is_started(service):
+        sys.exit(3)
     if verb == "reload":
         subprocess.run(
             unit_setting(service, "ExecReload"),
@@ -79,6 +84,21 @@ def control(verb, service):
             check=True,
             env=dict(os.environ, MAINPID=str(service_pid(service))),
         )
+
+
+def apt_get(verb, *_):
+    """Other packages are installed already. Like dpkg, this renames new files over the old ones, and
+    then runs the package's script. The package is the directory BROOD_PACKAGE."""
+    if verb != "install":
+        return
+    directory = os.environ["BROOD_BUILD"]
+    old_version = "0.1.0" if os.path.exists(f"{directory}/brood") else ""
+    for program in PROGRAMS:
+        shutil.copy(f"{os.environ['BROOD_PACKAGE']}/{program}", f"{directory}/{program}.new")
+        os.rename(f"{directory}/{program}.new", f"{directory}/{program}")
+    subprocess.run("id brood >/dev/null 2>&1 || useradd --system brood", shell=True, check=True)
+    script = f"{ROOT}/packaging/debian/brood.postinst"
+    subprocess.run(["sh", script, "configure", old_version], check=True)
 
 
 def shell_on(place, commands):
@@ -96,4 +116,4 @@ def ssh(host, *words):
 
 
 if __name__ == "__main__":
-    {"systemctl": systemctl, "ssh": ssh}[sys.argv[1]](*sys.argv[2:])
+    {"systemctl": systemctl, "ssh": ssh, "apt-get": apt_get}[sys.argv[1]](*sys.argv[2:])

@@ -4,8 +4,6 @@ where it runs: "# on m1", "# on each node", "# on your machine" or "# anywhere".
 that begin with ./quickstart run in one shell on one machine."""
 
 import http.client
-import http.server
-import itertools
 import json
 import os
 import pwd
@@ -14,7 +12,6 @@ import shutil
 import ssl
 import subprocess
 import sys
-import threading
 import time
 
 import pytest
@@ -22,7 +19,9 @@ import pytest
 from tests.lib.harness import ROOT, free_port, remark, run, wait_until
 from tests.lib.isolation import run_isolated
 from tests.system.operating import stand_ins
-from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S
+from tests.system.operating.pages import blocks, script_of
+from tests.system.operating.production import try_production
+from tests.system.operating.stand_ins import MACHINES, NODES, PATIENCE_S, REPLACEMENTS
 
 # The pages run real programs with brood's default timeouts. The clusters of test_product.py have a
 # higher priority, and several of them would leave too little processor time. They start first,
@@ -121,10 +120,6 @@ class Machine:
 # ---------------------------------------------------------------- the page
 
 
-def blocks(page, language):
-    return re.findall(rf"^```{language}\n(.*?)^```$", page, re.M | re.S)
-
-
 def run_page(page, machines, environment):
     """FINGERPRINT stands for the one that an earlier command has printed."""
     places = {"anywhere": ["desk"], "on your machine": ["desk"], "on each node": NODES}
@@ -213,15 +208,6 @@ def try_other_examples(_, machines, environment):
     return "all have started"
 
 
-def script_of(page):
-    """A command must succeed, unless "# exits with N" follows it. "# prints TEXT" is checked."""
-    script = "".join(blocks(page, "sh"))
-    script = re.sub(r"(.*)  # exits with (\d+)", r"code=0; \1 || code=$?; [ $code = \2 ]", script)
-    script = re.sub(r"(.*)  # prints (.*)", r'[ "$(\1 | xargs)" = "\2" ]', script)
-    assert script, "the page has no commands"
-    return f"set -x\n{script}"
-
-
 def try_after_quickstart(page, machines, environment, start=QUICKSTART):
     begun = time.monotonic()
     machines["desk"].shell(start + script_of(page), environment)
@@ -288,50 +274,6 @@ def try_growing(_, machines, environment):
     return "no restart"
 
 
-# The machines have the packages already, and brood's files are in the source tree.
-INSTALLED = """
-apt-get() { :; }
-id brood || useradd --system brood
-"""
-
-
-def try_production(page, machines, environment):
-    """Consecutive blocks for one machine run in one shell."""
-    messages = []
-
-    class Webhook(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            messages.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-            self.send_response(204)
-            self.end_headers()
-
-    chat = http.server.HTTPServer(("10.0.0.254", 80), Webhook)
-    threading.Thread(target=chat.serve_forever, daemon=True).start()
-    for old, new in (
-        ("/usr/share/brood/examples", f"{ROOT}/examples"),
-        ("/var/backups", "/var/lib/backups"),
-        ("https://chat.example.com", "http://10.0.0.254"),
-    ):
-        page = page.replace(old, new)
-    places = {"# on each machine": NODES} | {f"# on {name}": [name] for name in NODES}
-    for place, group in itertools.groupby(blocks(page, "sh"), lambda block: block.split("\n")[0]):
-        script = script_of("".join(f"```sh\n{block}```\n" for block in group))
-        for name in places[place]:
-            machines[name].shell(INSTALLED + script, environment)
-    assert messages[0]["status"] == "test"
-
-    def has_backed_up():
-        listed = "find /var/lib/backups/brood -name '*.snapshot'"
-        return any(machines[name].shell(listed, environment) for name in NODES[:3])
-
-    wait_until("an automatic backup is written", has_backed_up, PATIENCE_S, 0.5)
-    wait_until(
-        "no problem is left",
-        lambda: "all is well" in machines["m1"].shell("brood status", environment),
-    )
-    return f"{len(blocks(page, 'sh'))} blocks of commands"
-
-
 AFTER_INIT = [
     "README.md#after-init",
     "docs/tutorials/getting-started.md#after-init",
@@ -387,23 +329,23 @@ def try_page(build, name, scratch):
         "link set br0 up",
     ):
         run("ip", *command.split())
-    # The proxy and the notifier run brood as users that may be unable to read the build directory.
-    if name == "docs/tutorials/production.md":
-        run("mount", "-t", "tmpfs", "none", "/usr/local/bin")
-        for program in ("", "-warden", "-runner", "-unpack", "-gateway"):
-            shutil.copy(f"{build}/brood{program}", "/usr/local/bin")
+    names, tools = [*NODES, "desk"], ["systemctl", "ssh"]
+    package = build
+    if name == "docs/tutorials/production.md":  # it installs brood on each machine
+        names, tools = NODES + REPLACEMENTS, [*tools, "apt-get"]
         build = "/usr/local/bin"
     os.mkdir(scratch + "/bin")
-    for tool in ("systemctl", "ssh"):
+    for tool in tools:
         with open(f"{scratch}/bin/{tool}", "w", encoding="utf-8") as file:
             file.write(f'#!/bin/sh\nexec {sys.executable} {stand_ins.__file__} {tool} "$@"\n')
         os.chmod(f"{scratch}/bin/{tool}", 0o755)
     environment = dict(
         os.environ, PATH=f"{scratch}/bin:{build}:{os.environ['PATH']}", BROOD_BUILD=build
     )
+    environment["BROOD_PACKAGE"] = package
     for variable in ("BROOD_ADDR", "BROOD_CONTEXT", "XDG_CONFIG_HOME"):
         environment.pop(variable, None)
-    machines = {key: Machine(key, scratch) for key in MACHINES}
+    machines = {key: Machine(key, scratch) for key in names}
     remark(PAGES[name]((ROOT / name.partition("#")[0]).read_text("utf-8"), machines, environment))
 
 
