@@ -73,7 +73,8 @@ static void publish(struct process_watch *watch)
  * never older than the warden, so the finding about that covers them. */
 static bool is_helper(const char *path)
 {
-    return g_str_has_suffix(path, "/" RUNNER_PROGRAM) || g_str_has_suffix(path, "/" GATEWAY_PROGRAM);
+    return g_str_has_suffix(path, "/" RUNNER_PROGRAM) ||
+           g_str_has_suffix(path, "/" GATEWAY_PROGRAM);
 }
 
 static void examine_child(const GArray *pids, struct finding *finding)

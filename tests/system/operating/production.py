@@ -215,6 +215,7 @@ def try_new_password(reader, section):
 
 def try_upgrade(reader, section):
     before = reader.pids()
+    before.pop("notes/alice", None)  # nobody visits her, so she may fall asleep
     reader.follow(section)
     after = reader.pids()
     restarted = {name for name in before if before[name] != after.get(name)}

@@ -462,7 +462,8 @@ Suite *suite_adoption(void)
     tcase_add_loop_test(
         tests, a_bound_child_without_a_process_starts_only_if_its_spec_is_known_to_be_current, 0,
         3);
-    tcase_add_loop_test(tests, a_rebind_confirms_a_recovered_spec_only_if_the_data_was_abandoned, 0, 2);
+    tcase_add_loop_test(tests, a_rebind_confirms_a_recovered_spec_only_if_the_data_was_abandoned, 0,
+                        2);
     tcase_add_loop_test(tests, a_rollback_does_not_return_to_a_recovered_spec_on_bound_data, 0, 2);
     tcase_add_loop_test(tests, a_new_service_adopts_its_strays_or_replaces_them_one_at_a_time, 0,
                         2);
