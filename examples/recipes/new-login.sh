@@ -14,5 +14,5 @@ END
 
 # The name and the password must change together, so they are one secret.
 brood secret set shop DATABASE_URL <<END
-postgresql://$login:$password@$host/shop?connect_timeout=2
+postgresql://$login:$password@$host/shop?connect_timeout=10
 END
