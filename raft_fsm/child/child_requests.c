@@ -154,6 +154,16 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
 
+/* A rebind away from a removed node starts the child without the data that a recovered spec could
+ * harm, so the operator need not confirm that spec with a second request. */
+static bool starts_afresh(const struct state *state, const struct child_record *child,
+                          const Brood__ChildRequest *command)
+{
+    const Brood__DataLocation *binding = child_binding(child);
+    return command->kind == BROOD__CHILD_REQUEST__KIND__MOVE && command->rebind &&
+           binding != NULL && state_node(state, binding->node) == NULL;
+}
+
 bool child_request_needs_worker(const struct child_record *child,
                                 const Brood__ChildRequest *command)
 {
@@ -335,7 +345,8 @@ bool child_request_apply(struct state *state, const struct child_record *old,
         break;
     default: break;
     }
-    if (starts_process(old, command->kind) && child_is_in_doubt(next) &&
+    bool confirms_spec = starts_process(old, command->kind) || starts_afresh(state, old, command);
+    if (confirms_spec && child_is_in_doubt(next) &&
         (child_risks_downgrade(old) ? !old->rare->recovery->differs : old->node == NULL)) {
         next->rare->recovery->unconfirmed = false;
         if (event == NULL) event = "start";
