@@ -139,9 +139,8 @@ START_TEST(an_event_is_a_line)
                         "\"previous_state\":\"running\",\"node\":\"n1\",\"reason\":\"exit "
                         "code 1\\nboom\",\"pid\":null}");
     g_autofree char *line = event_line(event);
-    ck_assert_str_eq(line,
-                     "2026-01-31T12:00:00.250Z  child      web                  state  "
-                     "running -> backoff on n1: exit code 1 boom");
+    ck_assert_str_eq(line, "2026-01-31T12:00:00.250Z  child      web                  state  "
+                           "running -> backoff on n1: exit code 1 boom");
     message_autofree Brood__Event *empty = decode_response(&brood__event__descriptor, "{}");
     g_autofree char *other = event_line(empty);
     ck_assert_ptr_nonnull(other);

@@ -8,7 +8,6 @@ static const ProtobufCMessageDescriptor *const types[] = {
     &brood__child_status__descriptor,
     &brood__child__descriptor,
     &brood__name__descriptor,
-    &brood__supervisor__descriptor,
     &brood__node__descriptor,
     &brood__node_patch__descriptor,
     &brood__server__descriptor,
