@@ -14,7 +14,7 @@ import uuid
 
 from tests.lib.harness import ROOT, wait_until
 from tests.lib.programs import UNREACHABLE, Response, send_request
-from tests.system.pressure.properties import Property, Violation, require
+from tests.system.pressure.properties import Property, require
 from tests.system.pressure.setting import ROOM, SITE
 from tests.system.product.users import PROXY_PORT
 
