@@ -87,8 +87,8 @@ def control(verb, service):
 
 
 def apt_get(verb, *_):
-    """Other packages are installed already. Like dpkg, this renames new files over the old ones, and
-    then runs the package's script. The package is the directory BROOD_PACKAGE."""
+    """Other packages are installed already. Like dpkg, this renames new files over the old ones,
+    and then runs the package's script. The package is the directory BROOD_PACKAGE."""
     if verb != "install":
         return
     directory = os.environ["BROOD_BUILD"]
