@@ -107,7 +107,6 @@ static const struct {
     {&call_command, "group", 'g', "--to-group"},
     {&send_command, "group", 'g', "--to-group"},
     {&template_command, "check", 0, "--check-command"},
-    {&files_restore_command, "to", 0, "--at"},
     {&notify_command, "state", 0, "--state-name"},
 };
 

@@ -696,12 +696,8 @@ paths:
           schema: {"type": "string", "enum": ["any", "job", "keyless"]}
         - name: sort
           in: query
-          description: "`state` puts problems first. `since` is the last start or exit. `job` puts failed jobs first, then scheduled ones. Ties are sorted by name, which is also the default"
-          schema: {"type": "string", "enum": ["name", "state", "node", "pid", "restarts", "since", "reason", "job"]}
-        - name: descending
-          in: query
-          description: "Reverse the order"
-          schema: {"type": "boolean"}
+          description: "`state` puts problems first. `job` puts failed jobs first, then scheduled ones. Ties are sorted by name, which is also the default"
+          schema: {"type": "string", "enum": ["name", "state", "job"]}
         - name: offset
           in: query
           description: "The number of matches to skip"

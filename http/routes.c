@@ -70,7 +70,7 @@ static const struct route rows[] = {
                          "keyless", "about", "specs", PAGES}),
     ROUTE(GET, "/v1/search", READ, EACH, search_get,
           .parameters = {"q", "names", "node", "application", "workload", "state", "kind", "sort",
-                         "descending", "offset", "limit", "specs"}),
+                         "offset", "limit", "specs"}),
     ROUTE(GET, CHILD, READ, CHILD, children_get, WATCHES(CHILD),
           .parameters = {"explain", "removed"}),
     ROUTE(PUT, CHILD, DEPLOY, CHILD, children_put, .goal = GOAL_RUNNING,

@@ -48,7 +48,8 @@ static int run_leave(const struct invocation *call)
     if (!is_erased) return host_fail(error);
     printf(
         "This machine has left its cluster, and its keys are erased. The children's data is kept.\n"
-        "If 'brood machine ls' still lists it, run this on another machine:\n"
+        "If the cluster has other machines, and 'brood machine ls' still lists it, run this "
+        "there:\n"
         "    brood machine rm %s\n",
         host.name);
     return EXIT_DONE;

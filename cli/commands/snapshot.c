@@ -56,8 +56,8 @@ static void print_description(const Brood__SnapshotDescription *description)
         show_json_text(text);
         return;
     }
-    printf("saved        %s by server %" G_GUINT64_FORMAT ", brood %s\n",
-           time_text(description->saved_at).text, description->server_id, description->version);
+    printf("saved        %s by brood %s\n", time_text(description->saved_at).text,
+           description->version);
     printf("cluster      %s\n", description->cluster_id);
     if (global_options.output == OUTPUT_WIDE)
         printf("index        %" G_GUINT64_FORMAT "\n", description->index);

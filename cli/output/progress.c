@@ -1,5 +1,6 @@
 #include "cli/output/progress.h"
 #include "cli/api.h"
+#include "cli/output/usage_text.h"
 #include "lib/base/size_text.h"
 #include <stdio.h>
 #include <unistd.h>
@@ -42,6 +43,6 @@ void progress_end(struct progress *progress, const char *result)
     if (progress->is_line_open) fputs(ERASE_LINE, stderr);
     progress->is_line_open = false;
     if (result == NULL) return;
-    fprintf(stderr, "%s: %s (%s)\n", progress->label, result,
-            size_text(progress->total_bytes).text);
+    g_autofree char *size = usage_bytes_text(true, progress->total_bytes);
+    fprintf(stderr, "%s: %s (%s)\n", progress->label, result, size);
 }

@@ -15,7 +15,7 @@ struct progress {
 /* Lines have the form "LABEL: ACTIVITY, 40% of 12 MiB". */
 struct progress progress_begin(const char *label, const char *activity, uint64_t total_bytes);
 void progress_update(struct progress *progress, uint64_t done_bytes);
-/* Erases the terminal's line, and prints "LABEL: RESULT (12 MiB)" unless `result` is NULL. */
+/* Erases the terminal's line, and prints "LABEL: RESULT (12MiB)" unless `result` is NULL. */
 void progress_end(struct progress *progress, const char *result);
 
 #endif

@@ -310,7 +310,7 @@ void host_restore_print_steps(const struct host_restore *restore, const char *co
     puts("    brood token join | ssh NODE brood join\n"
          "        for each surviving node that does not reconnect; its children keep running\n"
          "    brood machine rm --dead NAME...\n"
-         "        for the lost machines\n"
+         "        for the lost machines; add --abandon-data if children had local data there\n"
          "    brood token join --server | ssh MACHINE brood join --server\n"
          "        for each further server\n"
          "    brood node confirm-list\n"

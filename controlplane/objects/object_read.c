@@ -75,21 +75,19 @@ static struct object_file *create_copy(const struct search *search, GError **err
 static struct object *try_disk(struct search *search)
 {
     GError *error = NULL;
-    g_autofree char *place = g_strdup_printf("server %" PRIu64, search->view->status.id);
     struct object_file *file = object_disk_read(search->store->disk, search->name, &error);
-    return examine(search, place, file, error);
+    return examine(search, search->view->self_label.text, file, error);
 }
 
 static struct object *try_peer(struct search *search, const struct store_server *peer)
 {
     GError *error = NULL;
-    g_autofree char *place = g_strdup_printf("server %" PRIu64, peer->id);
     g_autofree char *path =
         g_strconcat(OBJECT_PATH "/", object_text_of(search->name).text, "?local", NULL);
     struct object_file *file = create_copy(search, &error);
     if (file != NULL)
         object_http_ask_server(search->store->http, peer->http, path, NULL, file, &error);
-    return examine(search, place, file, error);
+    return examine(search, peer->label.text, file, error);
 }
 
 /* The leader keeps it on its disk, because the merges of the other children will need it too. */

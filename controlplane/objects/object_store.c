@@ -45,9 +45,11 @@ static void add_servers(struct store_view *view, const struct state *state,
             *place = view->peers[0];
             place = &view->peers[0];
         }
-        *place = (struct store_server){server->id, g_strdup(server->http), counts};
+        *place = (struct store_server){server->id, g_strdup(server->http), counts,
+                                       server_label(server->id, server->machine)};
     }
     if (counted == 0) view->self_counts = true;
+    view->self_label = state_server_label(state, view->status.id);
     view->majority = counted / 2 + 1;
 }
 

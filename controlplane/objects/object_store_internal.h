@@ -6,6 +6,7 @@
 #include "controlplane/objects/object_pins.h"
 #include "controlplane/objects/object_store.h"
 #include "controlplane/objects/object_troubles.h"
+#include "raft_fsm/store/machines.h"
 #include "raft_fsm/store/object_settings.h"
 #include <stdatomic.h>
 
@@ -47,6 +48,7 @@ struct store_server {
     uint64_t id;
     char *http;
     bool counts; /* towards a majority */
+    struct server_label label;
 };
 
 /* A copy of all that the state says about the store, at one index. */
@@ -62,6 +64,7 @@ struct store_view {
     struct store_server peers[STORE_SERVERS_MAX];
     size_t peer_count;
     bool self_counts;
+    struct server_label self_label;
     size_t majority;
 };
 /* Does not block. NULL if the state has no settings yet, or their secrets cannot be opened. */

@@ -186,7 +186,7 @@ static bool await_majority(struct round *round, const struct store_view *view, G
         pending -= 1;
         if (push->error == NULL) copies += 1;
         else
-            g_string_append_printf(failures, "; server %" PRIu64 ": %s", push->server.id,
+            g_string_append_printf(failures, "; %s: %s", push->server.label.text,
                                    push->error->message);
     }
     return true;
@@ -205,7 +205,8 @@ static bool store_on_disks(struct object_upload *upload, GError **error)
     round->finished = g_async_queue_new();
     EACH_IN (const struct store_server, peer, view->peers, view->peer_count)
         start_push(round, *peer);
-    start_push(round, (struct store_server){view->status.id, NULL, view->self_counts});
+    start_push(round,
+               (struct store_server){view->status.id, NULL, view->self_counts, view->self_label});
     bool is_stored = await_majority(round, view, error);
     mark_overdue(round);
     g_atomic_rc_box_release_full(round, round_clear);

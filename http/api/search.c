@@ -5,6 +5,7 @@
 #include "http/core/request_input.h"
 #include "http/core/response.h"
 #include "http/handling/list.h"
+#include "lib/base/compare.h"
 #include "lib/base/message.h"
 #include "raft_fsm/store/applications.h"
 #include "raft_fsm/store/data_locations.h"
@@ -20,9 +21,8 @@
 #define SLEEPERS_EXAMINED_MAX 1000000
 #define SLEEPERS_FOUND_MAX 1000
 
-enum order { BY_NAME, BY_STATE, BY_NODE, BY_PID, BY_RESTARTS, BY_SINCE, BY_REASON, BY_JOB };
-static const char *const order_names[] = {"name",  "state",  "node", "pid", "restarts",
-                                          "since", "reason", "job",  NULL};
+enum order { BY_NAME, BY_STATE, BY_JOB };
+static const char *const order_names[] = {"name", "state", "job", NULL};
 
 enum kind { KIND_ANY, KIND_JOB, KIND_KEYLESS };
 static const char *const kind_names[] = {"any", "job", "keyless", NULL};
@@ -32,7 +32,7 @@ struct search {
     char **words, **names;
     const char *node, *application, *workload;
     int state, kind, order;
-    bool descending, with_specs;
+    bool with_specs;
     uint64_t offset, limit;
 
     char *after;     /* where the next batch begins */
@@ -74,34 +74,20 @@ static uint64_t state_rank(Brood__ChildState state)
     return CHILD_STATES;
 }
 
-static uint64_t number_of(const struct child_record *child, int order)
+static uint64_t rank_of(const struct child_record *child, int order)
 {
-    switch (order) {
-    case BY_STATE: return state_rank(child->state);
-    case BY_PID: return (uint64_t)child->pid;
-    case BY_RESTARTS: return child_restarts(child);
-    case BY_SINCE: return MAX(child->started_at_ms, child->exit_at_ms);
-    default:
-        if (child->rare->failed_run != 0) return 0;
-        return child->spec->scheduled ? 1 : 2;
-    }
-}
-
-static int compare_by(const struct child_record *left, const struct child_record *right, int order)
-{
-    if (order == BY_NAME) return strcmp(left->name, right->name);
-    if (order == BY_NODE) return g_strcmp0(left->node, right->node);
-    if (order == BY_REASON) return strcmp(left->reason, right->reason);
-    uint64_t first = number_of(left, order), second = number_of(right, order);
-    return (first > second) - (first < second);
+    if (order == BY_NAME) return 0;
+    if (order == BY_STATE) return state_rank(child->state);
+    if (child->rare->failed_run != 0) return 0;
+    return child->spec->scheduled ? 1 : 2;
 }
 
 static int compare_children(const void *left, const void *right, void *data)
 {
     const struct search *search = data;
-    int result = compare_by(left, right, search->order);
-    if (result == 0) return compare_by(left, right, BY_NAME);
-    return search->descending ? -result : result;
+    const struct child_record *one = left, *other = right;
+    int result = compare_unsigned(rank_of(one, search->order), rank_of(other, search->order));
+    return result != 0 ? result : strcmp(one->name, other->name);
 }
 
 /* ------------------------------------------------------------------ matching */
@@ -380,7 +366,6 @@ void search_get(struct request *request)
     if (!children_parse_state(request, &search->state)) return;
     if (!read_choice(request, "kind", kind_names, &search->kind)) return;
     if (!read_choice(request, "sort", order_names, &search->order)) return;
-    if (!request_flag(request, "descending", &search->descending)) return;
     if (!request_flag(request, "specs", &search->with_specs)) return;
     if (!request_number(request, "offset", 0, LIMIT_CHILDREN, &search->offset)) return;
     if (!request_number(request, "limit", 1, LIMIT_LIST_MAX, &search->limit)) return;

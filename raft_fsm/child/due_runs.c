@@ -207,7 +207,9 @@ bool check_schedule_request(const struct child_record *child, Brood__ChildReques
         kind == REQUEST(TRIGGER) || kind == REQUEST(PAUSE) || kind == REQUEST(RESUME);
     if (!child->spec->scheduled) {
         if (!needs_schedule) return true;
-        return fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
+        fault_set(fault, FAULT_CONFLICT, "", "'%s' has no schedule", child->name);
+        if (kind != REQUEST(TRIGGER)) return false;
+        return fault_advise(fault, ADVICE_START, child->name, NULL);
     }
     if (kind == REQUEST(RESTART)) {
         fault_set(fault, FAULT_CONFLICT, "", "'%s' has a schedule", child->name);

@@ -22,7 +22,7 @@ PATHS = {
     "children": "/v1/children?limit=1000",
     "children_filtered": "/v1/children?node=none",
     "search": "/v1/search",
-    "search_text": "/v1/search?q=c&descending&offset=90000",
+    "search_text": "/v1/search?q=c&offset=90000",
     "groups": "/v1/groups",
     "group_filtered": "/v1/groups/all?state=failed",
     "names": "/v1/names?limit=1000",

@@ -54,8 +54,8 @@ def test_long_reads_are_complete_and_in_order(cluster):
     assert names(cluster.api("GET", "/v1/resolve?about=fleet")["workloads"]) == sorted(started)
     assert cluster.run("name", "ls", "-o", "name").stdout.split() == sorted(started)
 
-    found = cluster.api("GET", "/v1/search?descending&offset=700&limit=5")
-    assert names(found["items"]) == started[700:705] and found["matches"] == len(started)
+    found = cluster.api("GET", "/v1/search?offset=700&limit=5")
+    assert names(found["items"]) == sorted(started)[700:705] and found["matches"] == len(started)
     cluster.api("POST", "/v1/children/c1101/stop")
     found = cluster.api("GET", "/v1/search?q=C110%20fleet&sort=state&offset=8")
     assert names(found["items"]) == ["c1109", "c1101"]
