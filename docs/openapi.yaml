@@ -1599,7 +1599,7 @@ paths:
       operationId: deleteApplication
       tags: ["apply"]
       summary: "Remove an application"
-      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads. Their data is kept until it is purged. Its settings and secrets are kept. The application itself is deleted if it has never had a release with workloads and has none now, or with `forget`; the response then lists no workloads."
+      description: "The removal is one release. For the cluster's `retention_ms`, a rollback of the application restores the deployed workloads. Their data is kept until it is purged. Its settings and secrets are kept. The application itself is deleted if it has never had a release with workloads and has neither workloads nor secrets now, or with `forget`; the response then lists no workloads."
       parameters:
         - {"name": "name", "in": "path", "required": true, "schema": {"type": "string"}, "example": "api"}
         - {"name": "forget", "in": "query", "description": "Also delete its settings, secrets and releases. This cannot be undone, and needs `force` if it has deployed workloads. It works for any number of workloads", "schema": {"type": "boolean"}}

@@ -179,7 +179,7 @@ static void delete_done(struct request *request, struct apply_result *result)
 }
 
 /* Removes the workloads in a release, which can be rolled back. The application itself is deleted
- * only with `forget`, or if no workload and no way back is lost with it. */
+ * only with `forget`, or if no workload, secret or way back is lost with it. */
 void applications_delete(struct request *request)
 {
     Brood__DeleteSupervisor command = BROOD__DELETE_SUPERVISOR__INIT;
@@ -189,12 +189,18 @@ void applications_delete(struct request *request)
     command.name = (char *)request->arguments[0];
     bool is_unused = application_is_unused(request_read_lock(request), command.name);
     request_read_unlock(request);
+    if (!request_condition(request, &command.condition)) return;
+    if (!forget && command.condition != NULL) {
+        response_problem(request, FAULT_INVALID, "",
+                         "If-Match and If-None-Match need 'forget', because the ETag of an "
+                         "application does not cover its workloads");
+        return;
+    }
     if (!forget && !is_unused) {
         workloads_act_on_application(request);
         return;
     }
     if (!request_check_empty(request)) return;
-    if (!request_condition(request, &command.condition)) return;
     command.has_force = command.force = force;
     command.has_if_unused = command.if_unused = !forget;
     request->goal = GOAL_SUPERVISOR_REMOVED;

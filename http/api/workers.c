@@ -456,14 +456,12 @@ void workers_delete(struct request *request)
 /* ------------------------------------------------------------------ requests that need a process
  */
 
-/* Less than a forwarding server and the command line wait for a response. */
-#define AWAIT_MS 25000
 /* A refused wake-up or lease does not change the worker's record. */
 #define AWAIT_RECHECK_MS 100
 
 struct awaiting {
     struct waking *waking;
-    uint64_t since, deadline_ms;
+    uint64_t since, began_ms, limit_ms;
     bool has_slept; /* since the request began */
     worker_user *then;
     void *data;
@@ -531,10 +529,10 @@ static bool check_progress(const struct awaiting *awaiting, const struct state *
         wake_retry_is_futile(&waking->retry, true))
         return fault_set(fault, FAULT_CONFLICT, "", "the worker of '%s' exits as soon as it starts",
                          waking->name);
-    if (http_thread_now_ms(thread) < awaiting->deadline_ms) return true;
+    if (http_thread_now_ms(thread) < awaiting->began_ms + awaiting->limit_ms) return true;
     return fault_set(fault, FAULT_CONFLICT, "",
-                     "the worker of '%s' was not running within %d s, so nothing was done",
-                     waking->name, AWAIT_MS / 1000);
+                     "the worker of '%s' was not running within %.3g s, so nothing was done",
+                     waking->name, (double)awaiting->limit_ms / 1000);
 }
 
 static void stop_awaiting(struct request *request, const struct fault *fault)
@@ -557,6 +555,11 @@ static void examine_worker(struct request *request, enum wake_reason reason)
     struct waking *waking = awaiting->waking;
     (void)reason;
     struct fault fault;
+    if (request->disconnected) {
+        fault_set(&fault, FAULT_UNAVAILABLE, "", "the client has left");
+        stop_awaiting(request, &fault);
+        return;
+    }
     const struct state *state = request_read_lock(request);
     const struct child_record *worker = state_child(state, waking->name);
     bool is_over = is_settled(awaiting, state, worker);
@@ -582,9 +585,12 @@ void workers_await(struct request *request, worker_user *then, void *data, GDest
 {
     const char *name = request->arguments[0];
     g_autofree char *service = key_name_service(name);
+    uint64_t timeout_ms = FORWARD_WAKE_MS;
+    target_number(&request->target, "timeout_ms", 1, LIMIT_WAIT_MS, &timeout_ms, NULL);
     struct awaiting awaiting = {.waking = waking_new(request, service, key_name_key(name)),
                                 .since = request_state_index(request),
-                                .deadline_ms = http_thread_now_ms(request->thread) + AWAIT_MS,
+                                .began_ms = http_thread_now_ms(request->thread),
+                                .limit_ms = MIN(timeout_ms, FORWARD_WAKE_MS),
                                 .then = then,
                                 .data = data,
                                 .free_data = free_data};

@@ -8,6 +8,7 @@
 #include "lib/base/origin.h"
 #include "lib/base/threads/resolver.h"
 #include "lib/model/limits.h"
+#include "lib/model/manifest/replica.h"
 
 #include <string.h>
 
@@ -196,22 +197,29 @@ static void on_batch_done(struct request *request, const struct batch_item *item
     else on_no_response(request, whole->error != NULL ? whole->error : "invalid batch");
 }
 
+static bool may_wake_key(const struct request *request)
+{
+    return request->method == HTTP_POST && request->route->scope == SCOPE_CHILD &&
+           key_name_key(request->arguments[0]) != NULL;
+}
+
 static uint64_t longest_ms(const struct request *request)
 {
     uint64_t wait_ms = 0, timeout_ms = 0;
+    uint64_t base_ms = FORWARD_MS + (may_wake_key(request) ? FORWARD_WAKE_MS : 0);
     const char *until = request_parameter(request, "wait");
     if (request->route->receive != NULL)
         return FORWARD_MS + LIMIT_FETCH_MS + (until != NULL ? LIMIT_WAIT_MS : 0);
     if (request->method != HTTP_GET && until == NULL && !route_always_waits(request->route))
-        return FORWARD_MS;
+        return base_ms;
     if (until != NULL && request_parameter(request, "timeout_ms") == NULL)
-        return FORWARD_MS + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
+        return base_ms + LIMIT_WAIT_MS; /* a stop takes as long as the child may */
     target_number(&request->target, "wait_ms", 0, UINT64_MAX / 4, &wait_ms, NULL);
     target_number(&request->target, "timeout_ms", 0, UINT64_MAX / 4, &timeout_ms, NULL);
     if (wait_ms == 0) wait_ms = 30000; /* the default of both */
     wait_ms = MIN(wait_ms, LIMIT_WAIT_MS);
     timeout_ms = MIN(timeout_ms, LIMIT_WAIT_MS);
-    return FORWARD_MS + MAX(wait_ms + wait_ms / 16, timeout_ms);
+    return base_ms + MAX(wait_ms + wait_ms / 16, timeout_ms);
 }
 
 bool forward_has_other_leader(struct request *request)

@@ -7,6 +7,8 @@
 #include "lib/client/call.h"
 
 #define FORWARD_MS 15000 /* the timeout, besides what the request itself may wait for */
+/* How long an action may first wait for a key to wake. The command line waits longer. */
+#define FORWARD_WAKE_MS 25000
 
 #define FORWARD_WAITED_HEADER "X-Brood-Waited-Ms"  /* by the client, before it was forwarded */
 #define FORWARD_TAKEN_HEADER "X-Brood-Taken-Index" /* request.taken_index */

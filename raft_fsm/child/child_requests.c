@@ -15,6 +15,7 @@
 #include "raft_fsm/store/child_files.h"
 #include "raft_fsm/store/data_locations.h"
 #include "raft_fsm/store/fit.h"
+#include "raft_fsm/store/runs.h"
 #include "raft_fsm/store/schedules.h"
 #include "raft_fsm/store/state_internal.h"
 
@@ -154,14 +155,16 @@ static bool starts_process(const struct child_record *child, Brood__ChildRequest
                                     kind == BROOD__CHILD_REQUEST__KIND__TRIGGER));
 }
 
-/* A rebind away from a removed node starts the child without the data that a recovered spec could
- * harm, so the operator need not confirm that spec with a second request. */
+/* A rebind away from a removed node asks to start the child without its data, so the operator need
+ * not confirm a recovered spec with a second request. One that names a node may point to newer
+ * data instead, and a job may already have run. */
 static bool starts_afresh(const struct state *state, const struct child_record *child,
                           const Brood__ChildRequest *command)
 {
     const Brood__DataLocation *binding = child_binding(child);
     return command->kind == BROOD__CHILD_REQUEST__KIND__MOVE && command->rebind &&
-           binding != NULL && state_node(state, binding->node) == NULL;
+           command->node == NULL && !spec_is_job(child->spec) && binding != NULL &&
+           state_node(state, binding->node) == NULL;
 }
 
 bool child_request_needs_worker(const struct child_record *child,

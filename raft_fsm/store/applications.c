@@ -141,8 +141,9 @@ bool application_is_unused(const struct state *state, const char *name)
 {
     const struct application *record = state_application(state, name);
     struct record_walk workloads = walk_workloads_of(state, name, NULL);
+    g_autoptr(GPtrArray) secrets = state_secrets(state, secret_scope_of(name, ""));
     return application_has_supervisor(state, name) && workloads.next(&workloads) == NULL &&
-           (record == NULL || record->n_entries == 0);
+           (record == NULL || record->n_entries == 0) && secrets->len == 0;
 }
 
 const struct workload *application_lone_workload(const struct state *state, const char *name)

@@ -68,7 +68,7 @@ const char *application_name(const char *workload, const struct spec *spec);
 /* The application of any child, including replicas and surge replicas. Borrowed. */
 const char *child_application(const struct child_record *child);
 bool application_has_supervisor(const struct state *state, const char *name);
-/* Whether it has a supervisor, but no workloads, and no release that lists any. */
+/* Whether it has a supervisor, but no secrets or workloads, and no release that lists any. */
 bool application_is_unused(const struct state *state, const char *name);
 /* The workload of this name if it is a lone one, or NULL. */
 const struct workload *application_lone_workload(const struct state *state, const char *name);

@@ -175,6 +175,11 @@ void archive_transfer_save(struct request *request, const char *child, const cha
     if (request->wait.call == NULL) finish_save(request);
 }
 
+uint64_t archive_transfer_saved_epoch(const struct archive_transfer *transfer)
+{
+    return transfer->save.error == NULL ? transfer->save.epoch : 0;
+}
+
 /* ------------------------------------------------------------------ the version that is read */
 
 /* Returns the child for child_unref, or NULL after responding with a problem. */
@@ -257,6 +262,10 @@ void archive_transfer_select(struct request *request, const char *child, uint64_
     }
     g_autoptr(child_scope) permitted = find_source(request, child);
     if (permitted == NULL) return;
+    if (transfer->mode == UNPACKER_READ && !permitted->spec->saved) {
+        select_version(request); /* which names the way to such files */
+        return;
+    }
     archive_transfer_save(request, transfer->source, "/version",
                           "select an earlier state with --version ('version' in the API)",
                           select_version);

@@ -46,6 +46,9 @@ char *archive_transfer_read_path(struct request *request);
 void archive_transfer_save(struct request *request, const char *child, const char *field,
                            const char *advice, request_step *then);
 
+/* After that: the epoch whose agent has confirmed the save, or 0 if none has. */
+uint64_t archive_transfer_saved_epoch(const struct archive_transfer *transfer);
+
 /* Finds a version of `child`, which needs the right `operate`, and calls `then`; or responds with a
  * problem. A `number` of 0 means the present data, for which a running child saves first. */
 void archive_transfer_select(struct request *request, const char *child, uint64_t number,

@@ -33,6 +33,7 @@ struct upload {
     uint64_t deadline_ms; /* for the start */
     unsigned wakes;
     char *node, *target; /* of the request to the agent */
+    uint64_t epoch;      /* likewise */
     bool is_saved;       /* the child's files are */
     bool is_relaying;
     GByteArray *unsent;
@@ -55,6 +56,11 @@ static void take_chunk(struct request *request, const char *bytes, size_t size)
 {
     struct upload *upload = request->data;
     if (request->response.status != 0) return;
+    /* A body takes time. The agent discards a file whose end it has not received. */
+    if (size == 0 && !auth_check_again(request)) {
+        request_stop_waiting(request);
+        return;
+    }
     g_byte_array_append(upload->unsent, (const guint8 *)bytes, (guint)size);
     if (size > 0 && upload->unsent->len >= RELAY_BYTES) request_suspend(request);
     if (upload->is_relaying) client_resume(request->wait.call);
@@ -76,6 +82,18 @@ static ssize_t read_unsent(char *out, size_t size_max, void *data)
 static void respond_written(struct request *request)
 {
     response_action(request, MHD_HTTP_OK, "update");
+}
+
+/* A save in a later assignment says nothing about a file that an earlier one has received. */
+static void on_save_ended(struct request *request)
+{
+    const struct upload *upload = request->data;
+    if (archive_transfer_saved_epoch(&upload->transfer) == upload->epoch) respond_written(request);
+    else
+        response_problem(request, FAULT_UNKNOWN_OUTCOME, "",
+                         "'%s' has stopped on '%s' during the copy, so it may or may not have the "
+                         "file; copy it again",
+                         request->arguments[0], upload->node);
 }
 
 static void relay_refusal(struct request *request, const struct client_response *response)
@@ -104,7 +122,7 @@ static void on_relayed(const struct client_response *response, void *data)
     else if (!upload->is_saved) respond_written(request);
     else
         archive_transfer_save(request, request->arguments[0], "",
-                              "the file is written, but is only on that node", respond_written);
+                              "the file is written, but is only on that node", on_save_ended);
 }
 
 /* ------------------------------------------------------------------ a running process */
@@ -157,6 +175,7 @@ static bool address_agent(struct request *request, const struct state *state,
     upload->target = g_string_free(target, false);
     g_free(upload->node);
     upload->node = g_strdup(child->node);
+    upload->epoch = child->epoch;
     upload->is_saved = child_assigned_spec(child)->saved;
     return true;
 }
@@ -175,6 +194,7 @@ static void wake_key(struct request *request, const char *name)
     wake.kind = BROOD__KEY_REQUEST__KIND__WAKE;
     wake.service = service;
     wake.key = (char *)key_name_key(name);
+    wake.has_visitor = wake.visitor = true; /* the key may just have been removed */
     Brood__Caller caller = auth_caller(request);
     Brood__Command *command = COMMAND(KEY_REQUEST, .key_request = &wake);
     command->caller = &caller;
@@ -196,9 +216,9 @@ static bool check_startable(const struct request *request, const struct child_re
                           : has_ended || child->desired == BROOD__DESIRED__DESIRED_STOPPED;
     if (!stays_down && http_thread_now_ms(request->thread) < upload->deadline_ms) return true;
     return fault_set(fault, FAULT_CONFLICT, "",
-                     "'%s' is not running, so no file can be copied into it: use 'brood start', or "
-                     "replace all its files with 'brood files put'",
-                     child->name);
+                     "'%s' is not running (%.200s), so no file can be copied into it: use 'brood "
+                     "start', or replace all its files with 'brood files put'",
+                     child->name, child->rare->worker_failure ?: child->reason);
 }
 
 /* Returns the child or sleeper for child_unref, or NULL with a fault. A file can make a program do
@@ -222,6 +242,11 @@ static void await_process(struct request *request)
 {
     struct upload *upload = request->data;
     struct fault fault;
+    if (request->disconnected) {
+        response_problem(request, FAULT_UNAVAILABLE, "", "the client has left");
+        return;
+    }
+    if (!auth_check_again(request)) return;
     const struct state *state = request_read_lock(request);
     g_autoptr(child_scope) child = find_target(request, state, &fault);
     bool has_agent = child != NULL && address_agent(request, state, child);

@@ -103,7 +103,7 @@ END_TEST
 
 START_TEST(a_rebind_confirms_a_recovered_spec_only_if_the_data_was_abandoned)
 {
-    bool is_abandoned = _i == 1;
+    bool is_abandoned = _i >= 1, names_node = _i == 2;
     recover_with_version_1(BOUND);
     comes_back("n2", NULL, 0, NOTHING);
     DO(node_change("n1", BROOD__NODE_CHANGE__KIND__CONFIRM_DEAD));
@@ -113,10 +113,11 @@ START_TEST(a_rebind_confirms_a_recovered_spec_only_if_the_data_was_abandoned)
         MESSAGE_SET(removal->node_change, abandon_data, true);
         DO(removal);
     }
-    Brood__Command *move = child_request("db", BROOD__CHILD_REQUEST__KIND__MOVE, "n2");
+    Brood__Command *move =
+        child_request("db", BROOD__CHILD_REQUEST__KIND__MOVE, names_node ? "n2" : NULL);
     MESSAGE_SET(move->child_request, rebind, true);
     DO(move);
-    ck_assert(placed("db", "n2") == is_abandoned);
+    ck_assert(placed("db", "n2") == (is_abandoned && !names_node));
 }
 END_TEST
 
@@ -463,7 +464,7 @@ Suite *suite_adoption(void)
         tests, a_bound_child_without_a_process_starts_only_if_its_spec_is_known_to_be_current, 0,
         3);
     tcase_add_loop_test(tests, a_rebind_confirms_a_recovered_spec_only_if_the_data_was_abandoned, 0,
-                        2);
+                        3);
     tcase_add_loop_test(tests, a_rollback_does_not_return_to_a_recovered_spec_on_bound_data, 0, 2);
     tcase_add_loop_test(tests, a_new_service_adopts_its_strays_or_replaces_them_one_at_a_time, 0,
                         2);

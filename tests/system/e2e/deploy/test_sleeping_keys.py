@@ -87,6 +87,29 @@ def test_only_a_request_that_can_succeed_wakes_a_key(cluster):
     assert done.returncode != 0 and "/nonexistent" in done.stderr, done
 
 
+def test_a_request_that_ends_while_its_key_wakes_does_nothing(cluster, tmp_path):
+    gate, trace = tmp_path / "gate", tmp_path / "trace"
+    ready = {"type": "command", "command": ["test", "-e", str(gate)]}
+    spec = {"count": "on_demand", "command": ["sleep", "1000"], "ready": ready, "reload": {"signal": "SIGWINCH"}}
+    cluster.put_untried_service("room", spec)
+    gate.touch()
+    for command in ("start room/ann", "stop room/ann", "start room/bob", "stop room/bob"):
+        output(cluster, command)
+    gate.unlink()
+
+    target = child_path("room/bob") + "/reload?wait&timeout_ms=300"
+    assert "within 0.3 s" in cluster.api("POST", target, None, 409)["detail"]
+
+    command = [cluster.brood, "--server", cluster.url(), "exec", "room/ann", "--", "touch", trace]
+    with subprocess.Popen(command, stdin=subprocess.DEVNULL) as client:
+        cluster.wait_state("room/ann", "starting")
+        client.kill()
+    gate.touch()
+    cluster.wait_state("room/ann", "running")
+    output(cluster, "exec room/ann -- true")
+    assert not trace.exists()
+
+
 def test_the_log_of_a_service_has_the_keys_that_were_used_last(cluster, tmp_path):
     def use(key):
         call(cluster, key, body=b"null")

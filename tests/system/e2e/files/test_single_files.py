@@ -1,5 +1,6 @@
 """Single files of a version are listed and read, and copied into a child."""
 
+import contextlib
 import os
 import random
 import tarfile
@@ -9,9 +10,11 @@ import pytest
 
 from tests.lib.cluster import child_path
 from tests.lib.managed import ManagedCluster
+from tests.lib.programs import connect
 from tests.system.e2e.cli.test_commands import CONFLICT, DONE, NOT_FOUND, USAGE, check
 from tests.system.e2e.deploy.test_pipeline import says
 from tests.system.e2e.files.test_versions import archive, deploy, entry, page_of, put, wait_found
+from tests.system.e2e.security.test_authorization import holder
 
 ANN = "wiki/ann"
 LARGE = random.Random(1).randbytes(3_000_000)
@@ -159,3 +162,21 @@ def test_any_server_copies_into_a_child_whose_files_are_local_while_it_runs(clus
     says(cluster, CONFLICT, "brood exec db", "cp", "db:page", "-")
     check(cluster, DONE, "stop", "db")
     says(cluster, CONFLICT, "brood start", "cp", str(large), "db:")
+
+
+@pytest.mark.cluster(kind=ManagedCluster, servers=1, agents=1)
+def test_a_token_that_is_revoked_during_a_copy_writes_nothing(cluster):
+    deploy(cluster)
+    put(cluster, ANN, body=archive({"page": b"one"}))
+    headers = holder(cluster, "thief", "deploy all")
+
+    def body():
+        yield LARGE
+        wait_found(cluster, ANN, "one")
+        check(cluster, DONE, "token", "rm", "thief")
+        yield b"end"
+
+    with contextlib.closing(connect(cluster.address(1))) as connection:
+        connection.request("PUT", f"{child_path(ANN)}/files?path=page", body(), headers)
+        assert connection.getresponse().status == 401
+    assert get(cluster, path="page").body == b"one"
