@@ -34,7 +34,9 @@ static bool parse_output(const struct cli_option *option, const char *text, GErr
         return true;
     }
     return error_set(error, ERROR_INVALID,
-                     "invalid output format '%s': must be table, wide, json, yaml or name", text);
+                     "invalid output format '%s': must be table, wide, json, yaml or name; to "
+                     "write to a file, redirect the output",
+                     text);
 }
 
 const struct cli_option global_option_table[] = {

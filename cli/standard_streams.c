@@ -21,14 +21,21 @@ static struct protected_stream {
 
 static struct termios original_mode;
 static volatile sig_atomic_t is_raw;
+static bool was_input_closed;
 
 void standard_streams_reserve(void)
 {
     int fd;
     do {
         fd = open("/dev/null", O_RDONLY);
+        if (fd == STDIN_FILENO) was_input_closed = true;
     } while (fd >= 0 && fd <= STDERR_FILENO);
     if (fd >= 0) close(fd);
+}
+
+bool standard_input_was_closed(void)
+{
+    return was_input_closed;
 }
 
 bool standard_input_has_data(void)

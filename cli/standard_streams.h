@@ -12,6 +12,8 @@
  * mistaken for a standard stream. Such an input is empty, and writes to such an output still fail.
  * Call it before opening anything. */
 void standard_streams_reserve(void);
+/* Whether standard input was one of those, and so seems to be empty. */
+bool standard_input_was_closed(void);
 /* Where stdout or stderr is a terminal, replaces it by a stream that passes everything through
  * terminal_filter.h, so that no command can print a tenant's control sequences. */
 void standard_streams_protect(void);

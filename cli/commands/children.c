@@ -39,8 +39,9 @@ static const struct cli_option action_options[] = {
 };
 
 #define PURGE_LEAVES                                                                               \
-    "note: backups keep what they have, and the servers' logs keep stored states until they are "  \
-    "compacted"
+    "note: backups keep what they have, nodes keep the output of processes, and the servers' "     \
+    "logs "                                                                                        \
+    "keep stored states until they are compacted"
 #define WAKE_WAIT_MS 25000
 #define ABORT_HELP "Proceed even if this aborts an unfinished release, restart or reload"
 

@@ -2,6 +2,7 @@
 #include "cli/commands/saved_paths.h"
 #include "cli/output/show.h"
 #include "cli/pages.h"
+#include "cli/standard_streams.h"
 #include "lib/base/files/autoclose.h"
 #include "lib/base/files/new_file.h"
 #include "lib/client/client.h"
@@ -92,6 +93,8 @@ static int send_file(struct api *api, const char *path, const struct client_file
 static int copy_in(struct api *api, const char *source, const struct saved_path *destination)
 {
     bool is_stdin = g_str_equal(source, "-");
+    if (is_stdin && standard_input_was_closed())
+        return command_fail(EXIT_USAGE, "cannot read standard input: it is closed");
     autoclose int opened =
         is_stdin ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0) : open(source, O_RDONLY | O_CLOEXEC);
     struct stat status;
@@ -122,7 +125,9 @@ static int copy_in(struct api *api, const char *source, const struct saved_path 
     g_auto(api_response) response = {0};
     int exit_code = send_file(api, path, &file, &response);
     if (exit_code != EXIT_DONE) return exit_code;
-    g_autofree char *outcome = g_strconcat(name ?: "standard input", " copied", NULL);
+    g_autofree char *outcome =
+        g_strdup_printf("%s copied to %s", name ?: "standard input",
+                        *destination->path != '\0' ? destination->path : "its directory");
     return show_outcome(destination->name, response.body, outcome);
 }
 
@@ -137,10 +142,11 @@ static int run_copy(const struct invocation *call)
                             "one of the two must be NAME:PATH, as in 'brood cp notes.txt "
                             "wiki/alice:'; 'brood files cp' copies all files of a key to another");
     if (!goes_in && !saved_path_is_local(destination))
-        return command_fail(EXIT_USAGE,
-                            "one of the two must be local: use 'brood cp %s - | brood cp - %s', or "
-                            "begin a local name that has a colon with ./",
-                            source, destination);
+        return command_fail(
+            EXIT_USAGE,
+            "one of the two must be local: use 'brood cp %s FILE && brood cp FILE %s', or "
+            "begin a local name that has a colon with ./",
+            source, destination);
     if (goes_in && saved_version_is_given())
         return command_fail(EXIT_USAGE,
                             "--version and --at apply only to a file that is copied out");

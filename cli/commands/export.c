@@ -4,6 +4,7 @@
 #include "cli/resource.h"
 #include "lib/model/manifest/manifest_vars.h"
 #include "lib/model/manifest/readable.h"
+#include "lib/model/manifest/replica.h"
 #include <stdio.h>
 
 static char *application;
@@ -21,6 +22,11 @@ static int get_manifests(struct api *api, const char *name, cJSON *manifests)
     if (name != NULL) {
         int exit_code = resource_identify(api, name, false, &meaning);
         if (exit_code != EXIT_DONE) return exit_code;
+        if (key_name_key(meaning->name) != NULL)
+            return command_fail(EXIT_USAGE,
+                                "a key has no manifest of its own; to download its data, use "
+                                "'brood files get %s FILE.tar.zst'",
+                                meaning->name);
         if (meaning->kind == BROOD__SELECTION__KIND__APPLICATION && application == NULL)
             filters[1] = (struct api_filter){"application", meaning->name};
         else if (resource_is_workload(meaning))

@@ -306,7 +306,11 @@ static int replace(struct api *api, const char *name, const struct source *sourc
 
 static int run_put(const struct invocation *call)
 {
-    const char *path = call->arguments[1];
+    const char *name = call->arguments[0], *path = call->arguments[1];
+    if (g_str_equal(path, "-"))
+        return command_fail(
+            EXIT_USAGE,
+            "the archive must be a file; 'brood files cp' copies between keys without one");
     autoclose int descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (descriptor < 0)
         return command_fail(EXIT_USAGE, "cannot open '%s': %s", path, g_strerror(errno));
@@ -317,7 +321,10 @@ static int run_put(const struct invocation *call)
             path);
     if (status.st_size == 0) return command_fail(EXIT_USAGE, "'%s' is empty", path);
     const struct client_file file = {.descriptor = descriptor, .size = (uint64_t)status.st_size};
-    return replace(call->api, call->arguments[0], &(struct source){.file = &file});
+    int exit_code = replace(call->api, name, &(struct source){.file = &file});
+    if (exit_code != EXIT_DONE && !saved_path_is_local(name))
+        fprintf(stderr, "To copy one file, use 'brood cp %s %s'.\n", path, name);
+    return exit_code;
 }
 
 const struct command files_put_command = {

@@ -67,10 +67,21 @@ static void add_application(void *item, cJSON *json, void *data)
         cJSON_AddItemToArray(output->items, cJSON_Duplicate(json, true));
 }
 
+/* Whoever lists a key may have expected its files. */
+static int list_processes(const struct invocation *call)
+{
+    const char *name = call->arguments[0];
+    int exit_code = ps_command.run(call);
+    if (strchr(name, '/') != NULL && output_is_for_people())
+        fprintf(stderr, "note: to list the files of a key, run 'brood files ls %s%s'\n", name,
+                strchr(name, ':') != NULL ? "" : ":");
+    return exit_code;
+}
+
 static int run_ls(const struct invocation *call)
 {
     if (call->count > 0 && options.application != NULL) return command_fail_usage(call);
-    if (call->count > 0) return ps_command.run(call);
+    if (call->count > 0) return list_processes(call);
     const struct api_filter filters[] = {{"application", options.application}, {0}};
     g_autofree char *path = api_list_path("/v1/applications", filters);
     g_autoptr(cJSON) document = cJSON_CreateObject();

@@ -105,6 +105,8 @@ bool route_can_follow(const struct route *route)
 #define ON_WORKLOADS "POST /v1/workloads with {\"verb\": VERB, \"names\": [NAME]}"
 #define LIST_KEYS "GET /v1/services/SERVICE/keys"
 #define ONE_KEY "/v1/services/SERVICE/keys/KEY"
+#define ONE_FILE "/v1/children/SERVICE%2FKEY/files?path=PATH; add &list for a directory"
+#define EXEC "'brood exec', or a WebSocket to /v1/children/SERVICE%2FKEY/exec?command=PROGRAM"
 #define SET_SECRETS "PATCH /v1/applications/NAME/secrets"
 
 /* Paths that users know from other APIs. */
@@ -149,6 +151,9 @@ static const struct {
     {"/v1/keys/{service}/{key}", ONE_KEY},
     {"/v1/services/{name}/workers", LIST_KEYS},
     {"/v1/services/{name}/workers/{key}", ONE_KEY},
+    {"/v1/services/{name}/keys/{key}/files", ONE_FILE},
+    {"/v1/services/{name}/keys/{key}/exec", EXEC},
+    {"/v1/children/{name}/files/{path}", ONE_FILE},
     {"/v1/services/{name}/replicas", "GET /v1/children?service=NAME"},
     {"/v1/services/{name}/children", "GET /v1/children?service=NAME"},
     {"/v1/services/{name}/start", ON_WORKLOADS},
@@ -205,15 +210,19 @@ static char *list_siblings(const struct route_list *routes, const struct target 
     return g_strjoinv(", ", (char **)words->pdata);
 }
 
-/* Whether the target has one more word after what looks like the path of a key. */
+/* Whether the target continues after what looks like the path of a key. */
 static bool is_below_key(const struct target *target)
 {
     const char *arguments[TARGET_ARGUMENTS];
     struct target parent = *target;
-    if (parent.segment_count > 0) parent.segment_count--;
-    return target_matches(&parent, "/v1/services/{name}/keys/{key}", arguments) ||
-           target_matches(&parent, "/v1/services/{name}/workers/{key}", arguments) ||
-           target_matches(&parent, "/v1/children/{service}/{key}", arguments);
+    while (parent.segment_count > 0) {
+        parent.segment_count--;
+        if (target_matches(&parent, "/v1/services/{name}/keys/{key}", arguments) ||
+            target_matches(&parent, "/v1/services/{name}/workers/{key}", arguments) ||
+            target_matches(&parent, "/v1/children/{service}/{key}", arguments))
+            return true;
+    }
+    return false;
 }
 
 bool route_advice_not_found(const struct route_list *routes, const struct target *target,
@@ -224,10 +233,11 @@ bool route_advice_not_found(const struct route_list *routes, const struct target
         return fault_set(fault, FAULT_NOT_FOUND, "", "route '%.100s' not found; use %s", raw,
                          meant);
     if (is_below_key(target))
-        return fault_set(fault, FAULT_NOT_FOUND, "",
-                         "route '%.100s' not found; a key has the routes of a child, such as "
-                         "/v1/children/SERVICE%%2FKEY/logs, /files, /state, /exec and /restart",
-                         raw);
+        return fault_set(
+            fault, FAULT_NOT_FOUND, "",
+            "route '%.100s' not found; a key has the routes of a child, such as "
+            "/v1/children/SERVICE%%2FKEY/logs, /files?path=PATH, /state, /exec and /restart",
+            raw);
     /* Directly below /v1, there are too many. */
     g_autofree char *siblings = target->segment_count > 2 ? list_siblings(routes, target) : NULL;
     if (siblings != NULL)

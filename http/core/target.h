@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define TARGET_SEGMENTS 6 /* of the longest route */
+#define TARGET_SEGMENTS 8 /* more than any route has, so that a wrong path can get advice */
 #define TARGET_PARAMETERS 16
 
 struct target_parameter {

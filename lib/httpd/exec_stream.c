@@ -54,7 +54,8 @@ const char *exec_stream_check_request(struct MHD_Connection *connection)
 {
     if (!header_has(connection, "Upgrade", "websocket") ||
         !header_has(connection, "Connection", "upgrade"))
-        return "a WebSocket is required: send 'Connection: Upgrade' and 'Upgrade: websocket'";
+        return "a WebSocket is required: use 'brood exec', or send 'Connection: Upgrade' and "
+               "'Upgrade: websocket'";
     if (!header_has(connection, "Sec-WebSocket-Version", "13"))
         return "Sec-WebSocket-Version must be 13";
     if (strlen(header(connection, "Sec-WebSocket-Key")) != KEY_CHARACTERS)

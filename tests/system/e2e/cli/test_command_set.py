@@ -146,6 +146,7 @@ exec site ls -l
 exec -i site -T test -- = --
 exec site -- test -- = --
 child ls => brood ps
+du site => brood ps SERVICE
 delete pod site => brood rm
 rm -f site => brood rm NAME
 rm pod site => nothing was changed
@@ -259,6 +260,8 @@ def test_a_guessed_route_names_the_right_one(cluster):
         ("GET", "/v1/services/files/workers/ann", "/v1/services/SERVICE/keys/KEY"),
         ("GET", "/v1/services/files/keys/ann/logs", "/v1/children/SERVICE%2FKEY/logs"),
         ("GET", "/v1/children/files/ann", "SERVICE%2FKEY"),
+        ("GET", "/v1/services/files/keys/ann/files/list", "/files?path=PATH"),
+        ("POST", "/v1/services/files/keys/ann/exec", "WebSocket"),
         ("POST", "/v1/children/web/kill", "signal"),
         ("GET", "/health", "GET /healthz"),
         ("GET", "/v1/kittens", "GET /v1 lists the main paths"),

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import random
+import subprocess
 import tarfile
 import urllib.parse
 
@@ -102,6 +103,9 @@ def test_a_file_is_copied_into_a_sleeping_and_a_running_key_and_is_saved(cluster
     check(cluster, DONE, "cp", str(large), f"{ANN}:bin/large")
     check(cluster, DONE, "cp", "-", f"{ANN}:a:b", stdin="piped")
     check(cluster, DONE, "cp", "-", f"{ANN}:empty", stdin="")
+    closed = ["sh", "-c", '"$@" <&-', "sh", cluster.brood, "-s", cluster.url()]
+    done = subprocess.run([*closed, "cp", "-", f"{ANN}:page"], env=cluster.environment, check=False)
+    assert done.returncode == USAGE
     child = cluster.child(ANN)
     assert child["epoch"] == epoch
     saved = {"page": b"not saved yet", "bin/large": LARGE, "a:b": b"piped", "empty": b""}
@@ -137,11 +141,14 @@ def test_a_file_is_copied_into_a_sleeping_and_a_running_key_and_is_saved(cluster
         (USAGE, "brood files get", f"cp {ANN}: {tool}"),
         (USAGE, "brood files put", f"cp {tmp_path} {ANN}:"),
         (USAGE, "NAME:PATH", f"cp {large} {tool}"),
-        (USAGE, "| brood cp -", f"cp {ANN}:page wiki/bob:page"),
+        (USAGE, "&& brood cp FILE", f"cp {ANN}:page wiki/bob:page"),
         (NOT_FOUND, "wiki/bob", f"cp {tool} wiki/bob:"),
         (USAGE, f"brood cp {ANN}:FILE", f"files get {ANN} {tool}"),
         (USAGE, f"brood cp ./x {ANN}:x", f"files cp ./x {ANN}:x"),
         (USAGE, f"brood files ls {ANN}", f"snapshots list {ANN}"),
+        (DONE, f"brood files ls {ANN}:", f"ls {ANN}"),
+        (USAGE, f"brood files get {ANN}", f"export {ANN}"),
+        (USAGE, "brood cp NAME:PATH -", f"files cat {ANN}:page"),
         (DONE, "already", f"restore {ANN} --at 0s"),
     ]:
         says(cluster, code, words, *line.split())
