@@ -114,10 +114,11 @@ static int run_history(const struct invocation *call)
 {
     const char *name = call->arguments[0];
     if (resource_is_worker(name))
-        return command_fail(EXIT_USAGE,
-                            "a key has the releases of its service; for the versions of its data, "
-                            "run 'brood files ls %s'",
-                            advice_word(name).text);
+        return command_fail(
+            EXIT_USAGE,
+            "the key '%s' has the releases of its service; for the versions of its data, "
+            "run 'brood files ls %s'",
+            name, advice_word(name).text);
     uint64_t number = 0;
     if (call->count > 1 && !parse_release(call->arguments[1], &number)) return EXIT_USAGE;
     int exit_code = resource_find_application(call->api, &name, &(bool){false});

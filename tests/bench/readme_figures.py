@@ -1,5 +1,5 @@
-"""The examples of the README, on three machines from `brood init` with default settings. Each figure
-alternates with the same work done without brood."""
+"""The examples of the README, on three machines from `brood init` with default settings. Each
+figure alternates with the same work done without brood."""
 
 import contextlib
 import json

@@ -207,7 +207,8 @@ def test_an_error_leads_to_the_right_form(cluster, tmp_path):
     for line, advice in {
         "rollout restart web": "'brood restart'",
         "job plan web.yaml": "'brood diff -f FILE'",
-        "server members": "Commands:",
+        "server members": "'brood server ls'",
+        "server frobnicate": "Commands:",
     }.items():
         done = cluster.run(*line.split())
         assert done.returncode == USAGE and advice in done.stderr, done

@@ -100,7 +100,8 @@ def test_a_resumed_server_drops_writes_of_disconnected_clients(cluster):
 
     def answers():
         return re.findall(
-            r'^brood_http_requests_total{method="POST",route="/v1/applications/\S*",status="(\w+)"}',
+            r'^brood_http_requests_total{method="POST",route="/v1/applications/\S*",'
+            r'status="(\w+)"}',
             cluster.get("/metrics", server=halted).text,
             re.M,
         )
