@@ -224,7 +224,7 @@ def expect_cluster(machine, environment, voters, nodes):
 
     def is_complete():
         found = machine.shell("brood cluster; brood nodes; brood ps", environment)
-        assert re.findall(r"^(\d) +voter", found, re.M) == voters, found
+        assert re.findall(r"^m\d +(\d) +voter", found, re.M) == voters, found
         assert re.findall(r"^(m\d) +ready", found, re.M) == nodes, found
         return len(re.findall(r"^\w+-\d .*running", found, re.M)) == 3
 

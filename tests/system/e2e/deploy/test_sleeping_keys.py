@@ -90,7 +90,12 @@ def test_only_a_request_that_can_succeed_wakes_a_key(cluster):
 def test_a_request_that_ends_while_its_key_wakes_does_nothing(cluster, tmp_path):
     gate, trace = tmp_path / "gate", tmp_path / "trace"
     ready = {"type": "command", "command": ["test", "-e", str(gate)]}
-    spec = {"count": "on_demand", "command": ["sleep", "1000"], "ready": ready, "reload": {"signal": "SIGWINCH"}}
+    spec = {
+        "count": "on_demand",
+        "command": ["sleep", "1000"],
+        "ready": ready,
+        "reload": {"signal": "SIGWINCH"},
+    }
     cluster.put_untried_service("room", spec)
     gate.touch()
     for command in ("start room/ann", "stop room/ann", "start room/bob", "stop room/bob"):
