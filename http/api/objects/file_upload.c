@@ -162,7 +162,7 @@ static bool address_agent(struct request *request, const struct state *state,
 {
     struct upload *upload = request->data;
     const struct node_record *node = child->node != NULL ? state_node(state, child->node) : NULL;
-    if (!node_has_agent(node) || node->registration->instance == NULL) return false;
+    if (node == NULL || !node_has_agent(node) || node->registration->instance == NULL) return false;
     GString *target = g_string_new(NULL);
     g_string_printf(target, "/v1/file?epoch=%" PRIu64 "&max_bytes=%" PRIu64, child->epoch,
                     spec_files_space(child->spec, child->is_worker));
