@@ -4,6 +4,7 @@ their duration."""
 
 import contextlib
 import dataclasses
+import re
 import time
 import typing
 
@@ -459,10 +460,19 @@ def every_visit_succeeds_if_the_status_reports_no_problem(seen):
             yield Violation(f"{visit}; {seen.users.excuse(seen.after, target)}", target)
 
 
+def is_abandoned_with_a_warning(seen, target):
+    """The step has removed the machine with the key's local files, which needs --abandon-data."""
+    removed = set(seen.before.members) - set(seen.after.members)
+    is_abandoned = target.service == NOTES and seen.users.home(target) in removed
+    return is_abandoned and re.search(rf"{NOTES}/.* cannot (wake|start)", seen.reply.text)
+
+
 def a_successful_command_or_rollback_stops_nothing_else(seen):
     reply = seen.reply
     if seen.step.outcome and reply and (reply.has_succeeded or has_outcome(reply, "rolled_back")):
         for target, visit in failed_visits(seen):
+            if is_abandoned_with_a_warning(seen, target):
+                continue
             # A key that is held on a lost node is still served by that node's own proxy.
             if target in seen.served_before and not seen.users.excuse(seen.before, target):
                 yield Violation(f"{visit}; {seen.users.excuse(seen.after, target)}", target)
