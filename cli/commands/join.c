@@ -192,7 +192,7 @@ static int enroll(struct api *api, struct host *host)
                             error->message);
     printf("This machine has joined the cluster '%s' as the node '%s'",
            joined->cluster_name != NULL ? joined->cluster_name : joined->cluster_id, host->name);
-    if (options.server) fputs(" and as a server", stdout);
+    if (options.server) printf(" and as server %" G_GUINT64_FORMAT, joined->server->id);
     puts(".");
     if (!options.server) return EXIT_DONE;
     const char *name = joined->cluster_name != NULL ? joined->cluster_name : host->name;
