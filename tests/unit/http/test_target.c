@@ -53,7 +53,7 @@ static const struct {
     {"*", FAULT_INVALID},
     {"", FAULT_INVALID},
     {"/v1/children/", FAULT_NOT_FOUND},
-    {"/1/2/3/4/5/6/7", FAULT_NOT_FOUND},
+    {"/1/2/3/4/5/6/7/8/9", FAULT_NOT_FOUND},
     {"/v1?1&2&3&4&5&6&7&8&9&a&b&c&d&e&f&g&h", FAULT_INVALID},
 };
 
