@@ -32,7 +32,8 @@ static const struct cli_option ps_options[] = {
     {"group", 'g', OPTION_TEXT(&options.group, "NAME"), "Filter by group"},
     {"node", 0, OPTION_TEXT(&options.node, "NAME"), "Filter by node"},
     {"state", 0, OPTION_TEXT(&options.state, "STATE"), "Filter by state"},
-    {"prefix", 0, OPTION_TEXT(&options.prefix, "TEXT"), "Filter by name prefix"},
+    {"prefix", 0, OPTION_TEXT(&options.prefix, "TEXT"),
+     "Filter by the beginning of the name, or of a SERVICE's keys"},
     {"meta", 0, OPTION_TEXTS(&options.meta, "KEY[=VALUE]"),
      "Filter by a metadata entry (repeatable)"},
     {0},
@@ -383,16 +384,24 @@ static bool lists_only_keys(void)
     return strchr(path, '&') == NULL && options.meta == NULL && !options.watch;
 }
 
+/* In the list of one service's keys, a prefix may omit "SERVICE/". For g_free. */
+static char *prefix_of_keys(const char *service, const char *prefix)
+{
+    g_autofree char *head = g_strconcat(service, "/", NULL);
+    return g_strconcat(g_str_has_prefix(prefix, head) ? "" : head, prefix, NULL);
+}
+
 static int run_ps(const struct invocation *call)
 {
     options.about = call->arguments[0];
-    g_autofree char *name = NULL;
+    g_autofree char *name = NULL, *prefix = NULL;
     bool is_removed = false;
     if (options.about != NULL && options.service == NULL)
         name = find_on_demand(call->api, options.about, &is_removed);
     if (name != NULL) {
         options.service = name; /* unlike `about`, this filter includes the sleepers */
         options.about = NULL;
+        if (options.prefix != NULL) options.prefix = prefix = prefix_of_keys(name, options.prefix);
         if (is_removed) fprintf(stderr, "note: '%s' was removed, and its keys are kept\n", name);
         if (lists_only_keys()) return workers_list(call->api, name);
         if (is_removed)

@@ -172,7 +172,7 @@ static bool check_patchable(struct request *request)
     if (!cJSON_IsObject(body)) return body != NULL;
     for (const cJSON *member = body->child; member != NULL; member = member->next) {
         const char *key = member->string;
-        bool scales = strcmp(key, "count") == 0;
+        bool scales = strcmp(key, "count") == 0 || strcmp(key, "replicas") == 0;
         bool in_spec = protobuf_c_message_descriptor_get_field_by_name(
                            &brood__child_spec__descriptor, key) != NULL;
         if (strcmp(key, "secrets") == 0 || !(scales || in_spec)) continue;

@@ -47,6 +47,9 @@ def test_keys_are_found_by_part_of_their_name_and_show_their_size(cluster):
 
     everything = ["room-b/alice", "rooms", "room/slice", *(f"room/{key}" for key in keys)]
     assert output(cluster, "ps --prefix roo -o name").split() == sorted(everything)
+    for prefix in ("m", "room/m"):
+        assert output(cluster, f"ps room --prefix {prefix} -o name") == "room/malice\n"
+    assert "/scale" in cluster.api("PATCH", "/v1/services/room", {"replicas": 1}, 400)["detail"]
     assert names("/v1/children?prefix=room/m") == ["room/malice"]
     assert names("/v1/children?prefix=room&keyless") == ["rooms"]
 
