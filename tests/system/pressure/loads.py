@@ -174,8 +174,8 @@ class Load(typing.NamedTuple):
 
         cluster.fleet.note("# the clients clean up, and leave")
         everybody = keys + friends
-        at_once(lambda key: service.insist(key, Property.RECOVERY, {"do": "clean"}.copy), everybody)
-        at_once(lambda key: service.insist(key, Property.RECOVERY), everybody + cluster.residents)
+        service.insist_together(everybody, Property.RECOVERY, {"do": "clean"}.copy)
+        service.insist_together(everybody + cluster.residents, Property.RECOVERY)
         service.audit(everybody)
         # Messages that can never be handled would stay, and affect the later steps.
         service.remove(everybody)

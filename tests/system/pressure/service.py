@@ -132,9 +132,15 @@ class Service:
     def new_note(self):
         return READ | {"note": self.unique("n")}
 
-    def insist(self, key, broken, make_request=None):
+    def insist_together(self, keys, broken, make_request=None):
+        """With more keys than places, the last waits until all others have started, perhaps once
+        for their messages and once for their user."""
+        queue_s = 2 * self.setting.start_s * len(keys) / self.setting.places
+        at_once(lambda key: self.insist(key, broken, make_request, queue_s), keys)
+
+    def insist(self, key, broken, make_request=None, queue_s=0):
         """A user tries again and again, by default to add a note. Returns the result."""
-        deadline = time.monotonic() + PATIENCE_S * self.fleet.slow
+        deadline = time.monotonic() + (PATIENCE_S + queue_s) * self.fleet.slow
         failures = collections.defaultdict(list)  # by status
         while (response := self.send(key, (make_request or self.new_note)(), 15)).status != 200:
             failures[response.status].append(response)
