@@ -43,6 +43,8 @@ static void describe_children(const struct agent *agent, Brood__AgentRegistratio
         if (view->live) g_ptr_array_add(children, live_child_new(agent, view));
         if (view->idle) g_ptr_array_add(idle, live_child_new(agent, view));
         newest_index = MAX(newest_index, view->epoch);
+        /* After a restart of the agent, only its records remember what it has seen. */
+        if (view->assignment != NULL) newest_index = MAX(newest_index, view->assignment->index);
     }
     registration->n_children = children->len;
     registration->children = (Brood__LiveChild **)g_ptr_array_free(children, FALSE);
