@@ -352,6 +352,7 @@ static void end_flush(struct copy *copy)
     bool is_awaited = copy->start != NULL || copy->waiters != NULL || copy->removal != COPY_KEEP;
     if (!was_final) {
         copy_set_due(copy, is_awaited || copy_is_over(copy) ? clock_boot_ms() : copy->retry_ms);
+        announce(copy, true); /* see shown_error */
         return;
     }
     uint64_t retry_ms = copy_count_failure(&copy->failures, false, clock_boot_ms());

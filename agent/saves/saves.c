@@ -115,6 +115,13 @@ static void show_start(const struct copy *copy, Brood__ChildStatus *status)
     }
 }
 
+/* The servers bind the child to a copy with an error, so the first one waits for its flush. */
+static char *shown_error(const struct copy *copy)
+{
+    if (copy->phase == COPY_FLUSHING && !copy->job->is_final) return NULL;
+    return copy_reported_error(copy->record, copy->saves->node->boot_id);
+}
+
 /* For an epoch that has no copy of its own. */
 static void show_unused(const struct saves *saves, const Brood__Assignment *assignment,
                         const Brood__ChildStatus *status, Brood__SaveStatus *shown)
@@ -122,7 +129,7 @@ static void show_unused(const struct saves *saves, const Brood__Assignment *assi
     const struct copy *copy = copy_find(saves, status->name);
     const Brood__FilesAssignment *files = assignment->files;
     bool has_token = copy != NULL && copy_has_token(copy->record, files);
-    if (has_token) shown->error = copy_reported_error(copy->record, saves->node->boot_id);
+    if (has_token) shown->error = shown_error(copy);
     bool has_changes = has_token ? copy->record->state != COPY_STATE(SAVED)
                                  : files->unsaved || files->adopts_directory;
     /* The copy of a process that ran before a crash of the machine may have been set aside. */
@@ -143,7 +150,7 @@ bool saves_show(const struct saves *saves, Brood__ChildStatus *status, Brood__Sa
         !copy->hides_aside)
         storage->set_aside = copy->set_aside;
     if (used != NULL) {
-        storage->error = copy_reported_error(used->record, saves->node->boot_id);
+        storage->error = shown_error(used);
         if (status->ended) MESSAGE_SET(storage, complete, used->record->state == COPY_STATE(SAVED));
     } else if (assignment != NULL && assignment->files != NULL && spec_is_saved(assignment->spec)) {
         show_unused(saves, assignment, status, storage);
