@@ -401,7 +401,8 @@ static int run_ps(const struct invocation *call)
     if (name != NULL) {
         options.service = name; /* unlike `about`, this filter includes the sleepers */
         options.about = NULL;
-        if (options.prefix != NULL) options.prefix = prefix = prefix_of_keys(name, options.prefix);
+        if (options.prefix != NULL) prefix = prefix_of_keys(name, options.prefix);
+        options.prefix = prefix;
         if (is_removed) fprintf(stderr, "note: '%s' was removed, and its keys are kept\n", name);
         if (lists_only_keys()) return workers_list(call->api, name);
         if (is_removed)
