@@ -265,7 +265,8 @@ def test_a_damaged_copy_is_not_preferred_because_its_node_boots_before_the_serve
     command = ["/usr/bin/env", "--ignore-signal=TERM", "/usr/bin/python3", "-Sc", WORKER]
     deploy(cluster, saves=OFTEN, on_demand={"idle_ms": 0}, command=command, shutdown_ms=60000)
     run(cluster, "printf ab >notes")
-    wait_until("it is saved", lambda: newest(cluster) > 0)
+    # An earlier save may have found the file still empty.
+    wait_until("it is saved", lambda: 2 in [v["size_bytes"] for v in files(cluster)["versions"]])
     brood(cluster, "stop", ANN, "--no-wait")
     wait_until("the agent stops it", lambda: f"stop name={ANN}" in agent.log_text())
     kill_node(cluster, "n1")
