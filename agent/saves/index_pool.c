@@ -21,7 +21,8 @@ uint64_t index_pool_room_bytes(const struct saves *saves)
 
 unsigned index_pool_class(const struct copy_job *job)
 {
-    return MIN((g_bit_storage(job->unread_index_bytes / SHARE_BYTES) - 1) / 2, INDEX_CLASSES - 1);
+    gulong shares = (gulong)(job->unread_index_bytes / SHARE_BYTES);
+    return MIN((g_bit_storage(shares) - 1) / 2, INDEX_CLASSES - 1);
 }
 
 bool index_pool_take_turn(struct copy *copy)

@@ -167,7 +167,7 @@ static bool write_content(struct packing *packing, const struct source_entry *en
     uint64_t size = (uint64_t)entry->status.st_size;
     uint8_t chunk[CHUNK_BYTES];
     for (uint64_t offset = 0; offset < size;) {
-        ssize_t count = read(file, chunk, MIN(sizeof chunk, size - offset));
+        ssize_t count = read(file, chunk, (size_t)MIN(sizeof chunk, size - offset));
         if (count < 0) return fail_errno(error, "read", whole);
         if (count == 0) return fail_changed(entry->path, error);
         if (offset == 0) restamp_if_compiled(packing, entry->path, chunk, (size_t)count);

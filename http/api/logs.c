@@ -304,7 +304,7 @@ static void add_sleepers(struct log_stream *log, const struct state *state, GHas
     const struct request *request = log->query.request;
     bool is_first = log->from != NULL;
     if (is_first && log->query.tail == 0 && g_hash_table_size(log->from) == 0) return;
-    size_t room = inputs_max - MIN(inputs_max, log->inputs->len);
+    size_t room = (size_t)(inputs_max - MIN(inputs_max, log->inputs->len));
     size_t limit = is_first ? MIN(room, SLEEPERS_MAX) : LIMIT_MERGED_LOGS;
     struct sleeper_range range = {log->updated_index, log->query.since_ms, limit + 1};
     g_autoptr(GPtrArray) keys =

@@ -40,7 +40,7 @@ static size_t scan_frames(struct stream_content *content, const char *bytes, siz
     for (size_t at = 0; at < size;) {
         size_t part = 1;
         if (content->stage == FRAME_IN_REST) {
-            part = MIN(size - at, content->rest_bytes);
+            part = (size_t)MIN(size - at, content->rest_bytes);
             content->rest_bytes -= part;
             if (content->rest_bytes == 0) content->stage = FRAME_AT_START;
         } else {

@@ -163,7 +163,7 @@ static void count_in_set(GTree *sets, const char *set, const struct key_record *
 
 static void count_key(struct key_table *table, const struct key_record *key, bool one_more)
 {
-    size_t size = stored_state_receipt_bytes(key->stored);
+    uint64_t size = stored_state_receipt_bytes(key->stored);
     table->receipt_bytes = one_more ? table->receipt_bytes + size : table->receipt_bytes - size;
     size = saved_files_state_bytes(key->files);
     table->version_bytes = one_more ? table->version_bytes + size : table->version_bytes - size;

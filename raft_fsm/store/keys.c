@@ -96,7 +96,7 @@ void keys_count_child(struct state *state, const struct child_record *child, boo
     if (table == NULL) return; /* a damaged snapshot, which keys_check_invariants rejects */
     struct key_totals *totals = &table->children;
     uint32_t step = one_more ? 1 : (uint32_t)-1;
-    size_t size = stored_state_size(child->stored);
+    uint64_t size = stored_state_size(child->stored);
     totals->state_bytes = one_more ? totals->state_bytes + size : totals->state_bytes - size;
     size = stored_state_receipt_bytes(child->stored);
     totals->receipt_bytes = one_more ? totals->receipt_bytes + size : totals->receipt_bytes - size;

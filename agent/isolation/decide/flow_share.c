@@ -91,7 +91,7 @@ uint16_t flow_share_last_port(const struct flow_share *share)
     unsigned ports = count_ports(&share->node);
     if (ports == 0) return 0;
     unsigned between = ports / 2 - ports / 8, steps = g_bit_storage(between);
-    unsigned step = MIN(g_bit_storage(held_flows(share)), steps);
+    unsigned step = MIN(g_bit_storage((gulong)held_flows(share)), steps);
     return (uint16_t)(share->node.last_port - ports / 8 - between * step / steps);
 }
 

@@ -60,6 +60,8 @@ def test_node_losses_are_repaired_in_time(cluster, options):
     """Every second loss cuts the wire, the others switch the machine off. With the leader: its
     machine goes at the same moment."""
     cluster.witnesses(NAMES)
+    # A release is paused if two nodes go down while it is unfinished.
+    assert cluster.run("rollout", "watch", "w").returncode == 0
     bound = cluster.bound(leader=options.with_leader)
     slowest, late = {"cut": [], "off": []}, 0
     for number in range(options.count):
