@@ -151,7 +151,7 @@ def java_client(options):
     )
     sources = glob.glob("client/src/main/**/*.java", recursive=True)
     call(
-        *("javac", "-encoding", "UTF-8", "-proc:none", "-cp", JAR, "-d", "client"),
+        *("javac", "-encoding", "UTF-8", "-proc:none", "-parameters", "-cp", JAR, "-d", "client"),
         *("Deploy.java", *sources),
         timeout=120 * options.slow,
     )
