@@ -7,6 +7,7 @@ import os
 import pathlib
 import random
 import resource
+import re
 import shutil
 import signal
 import time
@@ -55,6 +56,11 @@ def restart_agent(cluster, node):
     )
 
 
+UNFINISHED_FENCE = re.compile(
+    r"(\S+): stopping because the lease(?!.*(\1 \d+/\d+: (killed|exited)|started the agent))", re.S
+)
+
+
 def repair(cluster):
     """Ends all faults, and waits until every name runs and all nodes are witnesses again."""
     cluster.wires.mend()
@@ -71,6 +77,10 @@ def repair(cluster):
         )
 
     def all_run():
+        # The servers learn of a stop for lack of a lease only when the process has ended.
+        logs = [cluster.programs[f"agent-{node}"].log_text() for node in cluster.agents]
+        if any(UNFINISHED_FENCE.search(log) for log in logs):
+            return False
         running = {child["name"]: child["pid"] for child in cluster.children("state=running")}
         return running == pids(cluster) and cluster.witness_reader.count_living() == NAMES
 
