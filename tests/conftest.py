@@ -1,6 +1,7 @@
 """The options and fixtures of all tests. pyproject.toml describes the markers."""
 
 import argparse
+import fcntl
 import glob
 import json
 import os
@@ -9,6 +10,7 @@ import shutil
 import signal
 import sys
 import tempfile
+import time
 
 import pytest
 
@@ -25,6 +27,7 @@ from tests.runner.jobs import Variant  # noqa: E402
 TIMEOUT_S, BACKGROUND_TIMEOUT_S = 60, 5400  # of a test without the marker `timeout`
 GRACE_S = 180  # added, so that a test's own deadline, which has a better message, expires first
 MAX_DELAY_MS = 128  # with --delays
+RUN_BEGAN = time.time()
 
 
 def pytest_addoption(parser):
@@ -167,9 +170,14 @@ def package(pytestconfig):
     """The path of the Debian package under test."""
     if pytestconfig.option.package:
         return pytestconfig.option.package
-    harness.run("sh", "-c", ". build-aux/packages.sh && packages_install $packages_deb")
-    harness.call("make", "-C", pytestconfig.option.build, "deb")
-    return glob.glob(f"{pytestconfig.option.build}/deb/brood_*.deb")[0]
+    pattern = f"{pytestconfig.option.build}/deb/brood_*.deb"
+    # Each test has a process of its own, and the first one builds for all.
+    with open(f"{pytestconfig.option.build}/deb.lock", "w", encoding="ascii") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not any(os.path.getmtime(path) > RUN_BEGAN for path in glob.glob(pattern)):
+            harness.run("sh", "-c", ". build-aux/packages.sh && packages_install $packages_deb")
+            harness.call("make", "-C", pytestconfig.option.build, "deb")
+    return glob.glob(pattern)[0]
 
 
 @pytest.fixture

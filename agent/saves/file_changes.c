@@ -370,8 +370,10 @@ static bool compare(struct file_index *index, int directory, const struct captur
     g_autoptr(GHashTable) mapped = g_hash_table_new(g_int64_hash, g_int64_equal);
     g_autoptr(GHashTable) guarded = g_hash_table_new(g_int64_hash, g_int64_equal);
     if (held != NULL) {
+        /* On overlayfs, sync_file_range does not reach the pages, so those files are read too. */
+        bool can_clean = held->guarded->len == 0 || file_system_is_local(directory);
         EACH_ELEMENT (uint64_t, inode, held->guarded)
-            g_hash_table_add(guarded, inode);
+            g_hash_table_add(can_clean ? guarded : mapped, inode);
         EACH_ELEMENT (uint64_t, inode, held->mapped)
             g_hash_table_add(mapped, inode);
         if (watch != NULL) file_watch_mark_inodes(watch, held->open);

@@ -119,7 +119,7 @@ def test_the_guide_restores_a_cluster_onto_three_new_machines(package):
         m1, m2, m3, m4, m5 = machines[:5]
         for machine in machines:
             machine.do(f"hostname m{machine.number}")
-        do(m1, "brood init --cluster production")
+        do(m1, "brood init --cluster production --recovery-key recovery.key")
         for machine, role in ((m2, "--server"), (m3, "--server"), (m4, "")):
             join(m1, machine, role)
         do(m1, "brood apply -f -", stdin=BOUND_CHILD)
