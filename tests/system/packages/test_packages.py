@@ -24,7 +24,8 @@ import pytest
 from tests.lib.distribution import debootstrap, newer_package
 from tests.lib.harness import ROOT, isolate_mounts
 
-RELEASES = ("bookworm", "trixie", "forky")
+# Debian 14 has other sonames for libsodium and libcurl, so it needs a package that is built there.
+RELEASES = ("bookworm", "trixie")
 TREES = "/var/tmp/brood-trees"
 TOOLS = ["systemd", "ca-certificates", "openssl", "iproute2"]
 LIMIT = 120  # seconds for anything that must happen, on a busy machine

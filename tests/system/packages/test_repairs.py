@@ -108,7 +108,9 @@ def test_init_and_join_succeed_or_give_the_reason_without_waiting(package):
         join_beside_a_dead_server(m1, m3, m4)
         restore_under_the_same_name(m1, m5)
         do(m5, "brood node ls")
-        assert "former server" in join(m5, m2, "--server")
+        # The other two servers of the original still have a quorum.
+        assert "own cluster is working" in join(m5, m2, "--server", status=CONFLICT)
+        assert "former server" in join(m5, m2, "--server", flags="--force")
 
 
 def test_the_guide_restores_a_cluster_onto_three_new_machines(package):
