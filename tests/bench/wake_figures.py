@@ -54,6 +54,7 @@ def time_calls(cluster, server, client_count):
 def burst_figures(bench):
     """600 simultaneous calls to new keys, beside 600 that arrive 32 at a time."""
     cluster = SecuredBrood(bench)
+    os.chmod(cluster.directory, 0o755)  # the keys' users have their directories below it
     with follower_of(cluster) as follower:
         for role, server in ("leader", cluster.wait_leader()), ("follower", follower):
             rounds = [
