@@ -53,3 +53,19 @@ def test_the_program_passes(options, pytestconfig, program):
 def test_these_are_the_programs_of_make_check(options):
     listed = call("make", "-s", "-C", options.build, "--eval=list: ; @echo $(TESTS)", "list")
     assert sorted(PROGRAMS) == sorted(listed.split())
+
+
+@pytest.mark.root
+def test_changes_of_files_are_noticed_on_overlayfs(options, directory):
+    """An agent in a container may have its directory there."""
+    script = """
+        mkdir lower upper work merged
+        mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work overlay merged || exit 77
+        TMPDIR=$PWD/merged CK_RUN_CASE=changes exec "$@"
+    """
+    program = f"{options.build}/tests/unit/agent/saves/test_files"
+    command = ["unshare", "--mount", "sh", "-ec", script, "sh", "env", *VARIABLES.split(), program]
+    done = subprocess.run(command, cwd=directory, capture_output=True, text=True, check=False)
+    if done.returncode == 77:
+        pytest.skip("overlayfs cannot be mounted here")
+    assert done.returncode == 0 and re.search(r"Checks: [1-9]", done.stdout), done

@@ -24,7 +24,7 @@ import pytest
 from tests.lib.distribution import debootstrap, newer_package
 from tests.lib.harness import ROOT, isolate_mounts
 
-# Debian 14 has other sonames for libsodium and libcurl, so it needs a package that is built there.
+# Debian 14 lacks libsodium23 and libcurl3-gnutls, so it needs a package that is built there.
 RELEASES = ("bookworm", "trixie")
 TREES = "/var/tmp/brood-trees"
 TOOLS = ["systemd", "ca-certificates", "openssl", "iproute2"]

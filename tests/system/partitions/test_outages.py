@@ -6,8 +6,8 @@ import json
 import os
 import pathlib
 import random
-import resource
 import re
+import resource
 import shutil
 import signal
 import time
