@@ -5,6 +5,7 @@
 #include "lib/model/json/json.h"
 #include "lib/model/state_document.h"
 #include "lib/pack/entry_rules.h"
+#include "lib/pack/entry_search.h"
 #include "tests/fuzz/fuzz.h"
 #include <string.h>
 
@@ -55,6 +56,38 @@ static void read_stream(const uint8_t *data, size_t size)
     entry_tree_clear(&tree);
 }
 
+struct rewindable {
+    struct byte_range rest; /* first, for byte_range_read */
+    struct byte_range whole;
+};
+
+static bool rewind_range(void *data, GError **)
+{
+    struct rewindable *range = data;
+    range->rest = range->whole;
+    return true;
+}
+
+static void search_stream(const uint8_t *data, size_t size, const char *path)
+{
+    struct rewindable range = {{data, size}, {data, size}};
+    struct entry_search search = {.source = {.read = byte_range_read, .data = &range},
+                                  .rewind = rewind_range};
+    g_autoptr(GTree) page = entry_search_list(&search, path, NULL, 2, NULL);
+    g_assert(page == NULL || g_tree_nnodes(page) <= 2);
+    if (entry_search_find(&search, path, NULL) && search.entry.type == ENTRY_FILE) {
+        uint8_t block[ENTRY_BLOCK_BYTES];
+        uint64_t total = 0;
+        ssize_t count = 1;
+        while (count > 0 && total < 1 << 20) { /* holes can be terabytes long */
+            count = entry_search_read(&search, block, sizeof block, NULL);
+            total += (uint64_t)MAX(count, 0);
+        }
+        g_assert(count == 0 ? total == search.entry.size : total <= search.entry.size);
+    }
+    entry_search_clear(&search);
+}
+
 static void read_index(const uint8_t *data, size_t size)
 {
     struct file_index *index = file_index_new();
@@ -80,7 +113,10 @@ static void read_document(const uint8_t *data, size_t size)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
+    static const char *const paths[] = {"", "d", "d/..f", "h"}; /* of the seed */
     read_stream(data, size);
+    for (size_t i = 0; i < G_N_ELEMENTS(paths); i++)
+        search_stream(data, size, paths[i]);
     read_index(data, size);
     read_document(data, size);
     return 0;

@@ -156,9 +156,11 @@ struct start_failure start_failure_from_warden(const Brood__ChildSpec *spec, enu
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_USER, false,
                                 "cannot switch to user '%s': %s", spec->user, why);
     case WARDEN_STEP_DIRECTORY:
+        if (spec->cwd == NULL) /* for a key, that is its data directory */
+            return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
+                                    "cannot enter the default working directory: %s", why);
         return start_failure_of(BROOD__CHILD_STATUS__FAILURE__BAD_DIRECTORY, false,
-                                "cannot enter the working directory '%s': %s%s",
-                                spec->cwd != NULL ? spec->cwd : "/", why,
+                                "cannot enter the working directory '%s': %s%s", spec->cwd, why,
                                 hint_at_sandbox(spec, spec->cwd));
     case WARDEN_STEP_LIMITS: return from_limits(spec->limits, why);
     case WARDEN_STEP_CGROUP:

@@ -1,5 +1,6 @@
 """A node restores, saves and removes its copy of a child's saved files."""
 
+import concurrent.futures
 import glob
 import os
 import pathlib
@@ -173,6 +174,28 @@ def test_the_unsaved_changes_of_a_deleted_key_are_erased_without_a_warning(clust
         assert run(cluster, "ls; echo saved >notes") == ""
         wait_until("the old copy is gone", lambda: listed(cluster, node) == [ANN])
         assert "set aside" not in str(cluster.problems())
+
+
+@pytest.mark.cluster(kind=Cluster, servers=1, agents=2, server_flags=["--lease-ms", "3000"])
+def test_a_copy_into_a_key_whose_node_is_lost_succeeds_only_if_the_file_is_saved(cluster):
+    """The large file makes the save so slow that the node almost always fails before its end."""
+    deploy(cluster, saves=NEVER, on_demand={"idle_ms": 0})
+    home = run(cluster, "head -c 100000000 /dev/urandom >large; echo $BROOD_NODE")
+    freezes = metric(cluster, home, "freezes_total")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        copy = pool.submit(cluster.run, "cp", "-", f"{ANN}:notes", stdin="new")
+        wait_until("it is written", (directory(cluster, home) / "notes").exists)
+        # The agent has answered once the server asks it to save.
+        wait_until("the save has begun", lambda: metric(cluster, home, "freezes_total") > freezes)
+        os.kill(int((cluster.agent_directory(home) / "agent.pid").read_text()), signal.SIGSTOP)
+        cluster.programs[f"agent-{home}"].freeze()
+        wait_until("it has moved", lambda: cluster.child(ANN)["node"] == other(home))
+        kill_node(cluster, home)
+        done = copy.result()
+    if done.returncode == 0:
+        assert run(cluster, "cat notes") == "new"
+    else:
+        assert "may or may not have the file" in done.stderr, done
 
 
 def change_boot_id(cluster, node):
