@@ -4,6 +4,7 @@
 #include "lib/model/restart_policy.h"
 #include "raft_fsm/fsm.h"
 #include "raft_fsm/snapshot/snapshot.h"
+#include "raft_fsm/store/dependents.h"
 #include "raft_fsm/store/era.h"
 #include "raft_fsm/store/memory.h"
 #include "raft_fsm/store/planned_stop.h"
@@ -451,31 +452,26 @@ static void check_state(const struct state *state, const uint8_t *bytes, size_t 
     brood__command__free_unpacked(command, NULL);
 }
 
-struct place_in_order {
-    const struct child_record *child;
-    bool first;
-};
-
-static bool check_earlier(const struct child_record *other, struct place_in_order *place)
+static bool is_rest_for_one(const struct state *state, const char *application)
 {
-    bool before =
-        other->create_index < place->child->create_index ||
-        (other->create_index == place->child->create_index && other->place < place->child->place);
-    if (other->rare->turn == TURN(WAITS) && before) place->first = false;
-    return place->first;
+    const struct supervisor_record *supervisor = state_supervisor(state, application);
+    return supervisor != NULL &&
+           supervisor->spec->strategy == BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE;
 }
 
-/* Under rest_for_one, a child that is already starting continues when a later sibling's exit
- * begins a sibling restart. That restart waits for it too. */
-static bool starts_before_the_rest(const struct state *state, const struct child_record *child)
+/* Under rest_for_one, a child that is already starting continues only if it comes before the one
+ * whose exit has begun the restart. The event's reason begins with that name, in quotes. */
+static void check_only_earlier_continue(const struct state *state, const struct event *event)
 {
-    struct place_in_order place = {child, child->rare->turn == TURN(STARTS)};
-    if (state_supervisor(state, child->spec->application)->spec->strategy !=
-        BROOD__APPLICATION_SETTINGS__STRATEGY__REST_FOR_ONE)
-        return false;
-    EACH_CHILD (each, walk_supervised(state, child->spec->application))
-        if (!check_earlier(each, &place)) break;
-    return place.first;
+    if (!is_rest_for_one(state, event->name)) return;
+    g_auto(GStrv) parts = g_strsplit(event->reason, "'", 3);
+    const struct child_record *cause = state_child(state, parts[1]);
+    if (cause == NULL) return;
+    EACH_CHILD (child, walk_supervised(state, event->name))
+        if (child->rare->turn == TURN(STARTS) && child->node != NULL &&
+            child_compare_order(child, cause) > 0)
+            world_fail("%s has terminated, and %s, which follows it, continues to start",
+                       cause->name, child->name);
 }
 
 /* Every child that a sibling restart is about to start must have ended first. */
@@ -490,7 +486,7 @@ static void check_all_stopped(const struct state *state, const char *application
         if (is_older && process_may_overlap(task->name)) continue;
         /* A stray from before a recovery: its name is held back, which check_alone verifies. */
         if (is_older && !state_may_place(state, child, NULL, 0)) continue;
-        if (starts_before_the_rest(state, child)) continue;
+        if (child->rare->turn == TURN(STARTS) && is_rest_for_one(state, application)) continue;
         world_fail("'%s' starts its children again, and %s still lives on n%u", application,
                    task->name, task->node);
     }
@@ -509,7 +505,10 @@ static void follow_events(const struct state *state)
             if (strcmp(event->type, "condition") == 0) coverage_count(COVERED_NODE_CONDITION);
             if (strcmp(event->type, "removed") == 0) coverage_count(COVERED_NODE_REMOVED);
         } else if (event->topic == BROOD__EVENT__TOPIC__APPLICATION) {
-            if (strcmp(event->type, "restarting") == 0) coverage_count(COVERED_PLAN_BEGUN);
+            if (strcmp(event->type, "restarting") == 0) {
+                coverage_count(COVERED_PLAN_BEGUN);
+                check_only_earlier_continue(state, event);
+            }
             if (strcmp(event->type, "started") == 0) coverage_count(COVERED_PLAN_DONE);
             if (strcmp(event->type, "limit") == 0) coverage_count(COVERED_STOPPED_ALL);
             if (strcmp(event->type, "starting") == 0) check_all_stopped(state, event->name);
