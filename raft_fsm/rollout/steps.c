@@ -236,8 +236,7 @@ static bool visit_wanted(const char *name, const struct child_record *child, voi
 static void derive_unwanted(struct derivation *derivation, const struct child_record *child)
 {
     const struct step *former = take_former(derivation, child->name);
-    if (former != NULL && former->action == STEP_ACTION(DELETE) && former->state != STEP(SKIPPED))
-        append(derivation, former);
+    if (former != NULL && former->action == STEP_ACTION(DELETE)) append(derivation, former);
     else
         append_new(derivation, &(struct step){.name = child->name, .action = STEP_ACTION(DELETE)},
                    former);
@@ -479,8 +478,7 @@ static bool plan_splice(const struct state *state, struct change *change, const 
             g_array_append_val(splices, insertion);
         return true;
     }
-    if (former != NULL && former->action == STEP_ACTION(DELETE))
-        return former->state != STEP(SKIPPED);
+    if (former != NULL && former->action == STEP_ACTION(DELETE)) return true;
     if (child != NULL) return false;
     if (former == NULL) return true;
     struct step_splice removal = {*former, (size_t)(former - change_step(change, 0)),

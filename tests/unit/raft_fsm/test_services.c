@@ -356,6 +356,18 @@ START_TEST(a_skipped_child_is_deployed_once_the_failed_replica_is_removed)
 }
 END_TEST
 
+START_TEST(a_skipped_surplus_replica_is_removed_together_with_the_failed_one)
+{
+    DO(web_with(2,
+                "'count':2,'update':{'max_failures':1,'max_parallel':2,'on_failure':'continue'}"));
+    bring_up("web-1"), crash("web-1");
+    EXPECT("running: 2/starting 2/failed 1/skipped");
+    DO(WEB("'scale','count':1"));
+    settle();
+    expect_children("web-0=2");
+}
+END_TEST
+
 START_TEST(a_forced_scale_does_not_lift_the_budget_of_a_rollout)
 {
     DO(release(2, ""));
@@ -471,6 +483,7 @@ Suite *suite_services(void)
     tcase_add_test(tests,
                    an_entry_with_a_higher_max_parallel_overtakes_the_steps_that_wait_for_a_slot);
     tcase_add_test(tests, a_skipped_child_is_deployed_once_the_failed_replica_is_removed);
+    tcase_add_test(tests, a_skipped_surplus_replica_is_removed_together_with_the_failed_one);
     tcase_add_test(tests, a_forced_scale_does_not_lift_the_budget_of_a_rollout);
     tcase_add_test(tests, pruning_removes_both_a_service_and_the_child_of_its_name);
     tcase_add_test(tests, a_step_that_finishes_a_download_waits_for_the_name_of_its_surge_replica);
