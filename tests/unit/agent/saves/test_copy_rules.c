@@ -108,6 +108,17 @@ START_TEST(after_a_reboot_only_a_flushed_copy_reports_its_error)
 }
 END_TEST
 
+START_TEST(a_copy_that_binds_its_running_child_is_flushed_before_each_upload)
+{
+    record.state = COPY_STATE(IN_USE);
+    ck_assert(!copy_must_flush_capture(&record));
+    copy.error = (char *)"the store is full";
+    ck_assert(copy_must_flush_capture(&record));
+    record.state = COPY_STATE(FLUSHED);
+    ck_assert(!copy_must_flush_capture(&record));
+}
+END_TEST
+
 START_TEST(a_missing_or_emptied_directory_is_restored_or_awaited)
 {
     for (start.directory = 0; start.directory < COPY_DIRECTORY_FILLED; start.directory++) {
@@ -255,6 +266,7 @@ Suite *suite_copy_rules(void)
     tcase_add_test(tests, after_a_reboot_only_a_flushed_copy_is_used_unverified);
     tcase_add_test(tests, after_a_reboot_a_bound_child_verifies_only_a_copy_of_a_lost_version);
     tcase_add_test(tests, after_a_reboot_only_a_flushed_copy_reports_its_error);
+    tcase_add_test(tests, a_copy_that_binds_its_running_child_is_flushed_before_each_upload);
     tcase_add_test(tests, a_missing_or_emptied_directory_is_restored_or_awaited);
     tcase_add_test(tests, a_directory_without_a_record_is_adopted_only_on_request);
     tcase_add_test(tests, only_a_new_epoch_knows_the_newest_version);
