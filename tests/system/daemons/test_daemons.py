@@ -60,6 +60,8 @@ def test_each_daemon_behaves_as_documented(options, kind):
         rows = pool.map(
             functools.partial(attempt, pathlib.Path(options.build), kind), names, chunksize=1
         )
+        pool.close()  # or idle workers are terminated, and each prints a traceback
+        pool.join()
     print(
         f"{suite.summary(rows)}\n\n| {' | '.join(suite.HEADINGS)} |\n"
         f"{'|---' * len(suite.HEADINGS)}|"

@@ -52,7 +52,6 @@ XMPP = tcp(
     "xmlns:stream='http://etherx.jabber.org/streams' version='1.0'>",
     "<stream:features",
 )
-SNAKEOIL = "/etc/ssl/certs/ssl-cert-snakeoil.pem", "/etc/ssl/private/ssl-cert-snakeoil.key"
 
 CASES = {
     "apache2": Case(http(80)),
@@ -201,10 +200,10 @@ CASES = {
     "squid": Case(http(3128, pattern="Server: squid")),
     "strongswan-starter": Case(shell("ipsec statusall", "uptime")),
     "stunnel4": Case(
-        shell("curl -sk https://127.0.0.1:8443/v1/nodes", "items"),
+        shell("curl -s http://127.0.0.1:8443/v1/nodes", "token"),
         "stunnel@one",
-        "printf '%s\n' foreground=yes [a] accept=8443 connect=4700 cert={} key={} "
-        ">/etc/stunnel/one.conf".format(*SNAKEOIL),
+        "printf '%s\n' foreground=yes [a] client=yes accept=8443 connect=10.0.0.1:4700 "
+        ">/etc/stunnel/one.conf",
         "given a tunnel",
     ),
     "supervisor": Case(shell("supervisorctl pid", r"^\d+")),

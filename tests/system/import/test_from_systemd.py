@@ -40,7 +40,7 @@ exec sleep 1d
 # Each supervisor has variables of its own, and brood gives root those of a user too.
 OWN = re.compile(
     r"(BROOD_\w+|INVOCATION_ID|JOURNAL_STREAM|SYSTEMD_EXEC_PID|MEMORY_PRESSURE_\w+|"
-    r"LANG|PATH|HOME|USER|LOGNAME|SHELL)="
+    r"PYTHONUNBUFFERED|LANG|PATH|HOME|USER|LOGNAME|SHELL)="
 )
 # An environment file has every sequence of three of these as a value.
 PIECES = ["", "a", " ", "'b \\ c'", '"d \\" \\$ \\n"', "\\\\", "\\ ", "\\\n", "#", "$X=é"]
