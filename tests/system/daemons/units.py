@@ -255,6 +255,8 @@ def expect_steady(rig, probe):
 
 def live(rig, case, row):
     """Fills `row`, and returns the outcome."""
+    if case.outcome == "job":  # its timer has become a schedule
+        rig.machine.do(f"brood job trigger {rig.name}")
     child = (
         rig.ended()
         if case.probe is None
