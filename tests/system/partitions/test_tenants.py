@@ -112,7 +112,10 @@ def go_public(cluster, spec=tenants.FILE_SERVER, **fields):
         f"--listen=0.0.0.0:{PROXY_PORT}",
     )
     deploy(cluster, spec, **fields)
-    assert serves(cluster, "alice") and serves(cluster, "mallory")
+    for key in "alice", "mallory":
+        assert serves(cluster, key)
+        # A node passes the request on without waiting for the servers to record its report.
+        wait_until("it runs", lambda: cluster.child(f"files/{key}")["state"] == "running")
 
 
 def exceeded_limits(cluster):
