@@ -8,12 +8,79 @@ void *message_new(const ProtobufCMessageDescriptor *descriptor)
     return message;
 }
 
+/* Whether packing would write a field that is not repeated. */
+static bool is_present(const ProtobufCMessage *message, const ProtobufCFieldDescriptor *field)
+{
+    if (field->label == PROTOBUF_C_LABEL_REQUIRED) return true;
+    if (field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) {
+        if (G_STRUCT_MEMBER(uint32_t, message, field->quantifier_offset) != field->id) return false;
+    } else if (field->quantifier_offset != 0) {
+        return G_STRUCT_MEMBER(protobuf_c_boolean, message, field->quantifier_offset);
+    }
+    if (field->type != PROTOBUF_C_TYPE_STRING && field->type != PROTOBUF_C_TYPE_MESSAGE)
+        return true;
+    const void *value = G_STRUCT_MEMBER(void *, message, field->offset);
+    return value != NULL && value != field->default_value;
+}
+
+static void copy_value(const ProtobufCFieldDescriptor *field, void *to, const void *from)
+{
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_STRING: *(char **)to = g_strdup(*(char *const *)from ?: ""); break;
+    case PROTOBUF_C_TYPE_MESSAGE: {
+        const ProtobufCMessage *inner = *(ProtobufCMessage *const *)from;
+        *(void **)to = inner != NULL ? message_copy(inner) : message_new(field->descriptor);
+        break;
+    }
+    case PROTOBUF_C_TYPE_BYTES: {
+        const ProtobufCBinaryData *bytes = from;
+        *(ProtobufCBinaryData *)to =
+            (ProtobufCBinaryData){bytes->len, g_memdup2(bytes->data, bytes->len)};
+        break;
+    }
+    case PROTOBUF_C_TYPE_BOOL:
+        *(protobuf_c_boolean *)to = *(const protobuf_c_boolean *)from != 0;
+        break;
+    default: memcpy(to, from, message_value_size(field));
+    }
+}
+
+static void copy_repeated(const ProtobufCFieldDescriptor *field, ProtobufCMessage *to,
+                          const ProtobufCMessage *from)
+{
+    size_t count = G_STRUCT_MEMBER(size_t, from, field->quantifier_offset);
+    if (count == 0) return;
+    size_t size = message_value_size(field);
+    const char *values = G_STRUCT_MEMBER(char *, from, field->offset);
+    char *copies = g_malloc_n(count, size);
+    for (size_t i = 0; i < count; i++)
+        copy_value(field, copies + i * size, values + i * size);
+    G_STRUCT_MEMBER(char *, to, field->offset) = copies;
+    G_STRUCT_MEMBER(size_t, to, field->quantifier_offset) = count;
+}
+
+/* protobuf-c has no such function. Packing and unpacking gives the same result at several times
+ * the cost, and the state machine copies messages for every change of a key. */
 void *message_copy(const ProtobufCMessage *message)
 {
-    size_t size;
-    g_autofree uint8_t *bytes = message_pack(message, &size);
-    void *copy = protobuf_c_message_unpack(message->descriptor, NULL, size, bytes);
-    g_assert(copy != NULL);
+    ProtobufCMessage *copy = message_new(message->descriptor);
+    EACH_IN (const ProtobufCFieldDescriptor, field, message->descriptor->fields,
+             message->descriptor->n_fields) {
+        if (field->label == PROTOBUF_C_LABEL_REPEATED) {
+            copy_repeated(field, copy, message);
+        } else if (is_present(message, field)) {
+            copy_value(field, G_STRUCT_MEMBER_P(copy, field->offset),
+                       G_STRUCT_MEMBER_P(message, field->offset));
+            if (field->quantifier_offset != 0) /* has_x, or the case of a oneof */
+                G_STRUCT_MEMBER(uint32_t, copy, field->quantifier_offset) =
+                    field->flags & PROTOBUF_C_FIELD_FLAG_ONEOF ? field->id : true;
+        }
+    }
+    copy->n_unknown_fields = message->n_unknown_fields;
+    copy->unknown_fields = g_memdup2(message->unknown_fields,
+                                     message->n_unknown_fields * sizeof *message->unknown_fields);
+    EACH_IN (ProtobufCMessageUnknownField, unknown, copy->unknown_fields, copy->n_unknown_fields)
+        unknown->data = g_memdup2(unknown->data, unknown->len);
     return copy;
 }
 

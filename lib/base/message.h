@@ -7,7 +7,7 @@
 
 /* A message with its defaults. It owns what is put into it; the caller frees it. */
 void *message_new(const ProtobufCMessageDescriptor *descriptor);
-/* A deep copy, which the caller frees. */
+/* A deep copy of the fields that packing would write. The caller frees it. */
 void *message_copy(const ProtobufCMessage *message);
 /* Like protobuf_c_message_unpack, for bytes that may be damaged. Also returns NULL if an unknown
  * field has an invalid number, because such a message could not be copied or stored. */

@@ -1,6 +1,7 @@
 #include "lib/base/message.h"
 #include "lib/model/schema/agent.pb-c.h"
 #include "lib/model/schema/api.pb-c.h"
+#include "lib/model/schema/storage.pb-c.h"
 #include "tests/unit/lib/base/suites.h"
 #include <glib.h>
 
@@ -13,6 +14,26 @@ START_TEST(a_copy_is_equal_and_shares_nothing)
     ck_assert(message_equal(&spec->base, &copy->base));
     copy->backoff->max_ms = 2;
     ck_assert(!message_equal(&spec->base, &copy->base));
+}
+END_TEST
+
+/* Otherwise a server that has loaded a snapshot would differ from one that has not. */
+START_TEST(a_copy_has_only_what_packing_keeps)
+{
+    Brood__PutChild put = BROOD__PUT_CHILD__INIT;
+    Brood__Command command = BROOD__COMMAND__INIT;
+    command.received_index = 7; /* without has_received_index */
+    command.has_protects_releases = command.protects_releases = 2;
+    command.put_child = &put; /* without kind_case */
+    message_autofree Brood__Command *copy = message_copy(&command.base);
+    ck_assert(!copy->has_received_index && copy->received_index == 0);
+    ck_assert(copy->has_protects_releases == 1 && copy->protects_releases == 1);
+    ck_assert_ptr_null(copy->put_child);
+
+    command.kind_case = BROOD__COMMAND__KIND_PUT_CHILD;
+    message_autofree Brood__Command *chosen = message_copy(&command.base);
+    ck_assert_int_eq(chosen->kind_case, BROOD__COMMAND__KIND_PUT_CHILD);
+    ck_assert(chosen->put_child != NULL && chosen->put_child != &put);
 }
 END_TEST
 
@@ -33,7 +54,9 @@ START_TEST(whatever_is_unpacked_can_be_copied)
             message_autofree ProtobufCMessage *message =
                 message_unpack(spec.base.descriptor, NULL, size, damaged);
             if (value == bytes[at]) ck_assert_ptr_nonnull(message);
-            if (message != NULL) message_free(message_copy(message));
+            if (message == NULL) continue;
+            message_autofree ProtobufCMessage *copy = message_copy(message);
+            ck_assert(message_equal(message, copy));
         }
     }
 }
@@ -62,6 +85,7 @@ TCase *message_tests(void)
 {
     TCase *tests = tcase_create("message");
     tcase_add_test(tests, a_copy_is_equal_and_shares_nothing);
+    tcase_add_test(tests, a_copy_has_only_what_packing_keeps);
     tcase_add_test(tests, whatever_is_unpacked_can_be_copied);
     tcase_add_test(tests, fields_are_borrowed_by_name_and_type);
     return tests;

@@ -1,4 +1,5 @@
 /* test_json_random.c — random messages go through JSON and come back byte for byte. */
+#include "lib/base/message.h"
 #include "tests/unit/lib/model/model_test.h"
 #include <stdio.h>
 
@@ -59,6 +60,20 @@ START_TEST(random_messages_come_back_byte_for_byte)
 }
 END_TEST
 
+START_TEST(a_copy_of_a_random_message_outlives_the_original)
+{
+    g_autoptr(GRand) random = g_rand_new_with_seed((guint32)_i);
+    for (int turn = 0; turn < 100; turn++) {
+        ProtobufCMessage *message = random_message(random, types[_i]);
+        g_autoptr(GBytes) before = packed(message);
+        message_autofree ProtobufCMessage *copy = message_copy(message);
+        message_free(message);
+        g_autoptr(GBytes) after = packed(copy);
+        ck_assert_msg(g_bytes_equal(before, after), "%s", types[_i]->name);
+    }
+}
+END_TEST
+
 START_TEST(canonicalisation_is_idempotent_and_survives_json)
 {
     g_autoptr(GRand) random = g_rand_new_with_seed(7);
@@ -91,6 +106,8 @@ Suite *json_random_suite(void)
     TCase *cases = tcase_create("json_random");
     tcase_set_timeout(cases, 60);
     tcase_add_loop_test(cases, random_messages_come_back_byte_for_byte, 0,
+                        (int)G_N_ELEMENTS(types));
+    tcase_add_loop_test(cases, a_copy_of_a_random_message_outlives_the_original, 0,
                         (int)G_N_ELEMENTS(types));
     tcase_add_test(cases, canonicalisation_is_idempotent_and_survives_json);
     suite_add_tcase(suite, cases);
