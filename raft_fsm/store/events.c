@@ -74,9 +74,9 @@ void event_to_message(const struct event *event, Brood__Event *message)
     if (event->pid != 0) MESSAGE_SET(message, pid, event->pid);
 }
 
-static int state_number(const struct event *event, const char *name)
+static int8_t state_number(const struct event *event, const char *name)
 {
-    for (int state = 0; name != NULL; state++) {
+    for (int8_t state = 0; name != NULL; state++) {
         const char *known = state_name(event, state);
         if (known == NULL) break;
         if (strcmp(known, name) == 0) return state;

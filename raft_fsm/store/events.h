@@ -24,10 +24,12 @@ struct event {
     const char *node, *previous_node;
     const char *reason;
     const char *by, *from, *request_id; /* the caller, or NULL */
-    int state, previous_state; /* Brood__ChildState, or Brood__NodeState for a node; -1: none */
     uint64_t epoch;
     uint32_t incarnation;
     int32_t pid;
+    /* Brood__ChildState, or Brood__NodeState for a node; -1: none. They are narrow because a server
+     * keeps several events for each child. */
+    int8_t state, previous_state;
     bool assignment;  /* the node's assignments have changed: agents that wait for them are woken */
     bool frees_place; /* a reservation (memory.h) or the halt of a rollout may have ended */
     bool of_worker;   /* the child belongs to an on-demand service */

@@ -669,7 +669,7 @@ void rollout_announce(struct state *state, struct rollout *rollout, const char *
                           .name = head->id,
                           .application = head->application,
                           .reason = head->reason[0] != '\0' ? head->reason : commit,
-                          .state = (int)head->state,
+                          .state = (int8_t)head->state,
                           .previous_state = -1,
                           .frees_place = head->n_lost_nodes > 0 && head->halt == HALT(NONE)};
     state_emit(state, &event);

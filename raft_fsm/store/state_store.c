@@ -70,8 +70,8 @@ void state_add_event(struct state *state, Brood__Event__Topic topic, const char 
                           .type = type,
                           .name = name,
                           .reason = reason != NULL && reason[0] != '\0' ? reason : NULL,
-                          .state = node_state,
-                          .previous_state = previous_state};
+                          .state = (int8_t)node_state,
+                          .previous_state = (int8_t)previous_state};
     state_emit(state, &event);
 }
 
@@ -241,8 +241,8 @@ static void add_child_event(struct state *state, const char *type, const struct 
         .node = next != NULL ? next->node : NULL,
         .previous_node = old != NULL ? old->node : NULL,
         .reason = reason,
-        .state = next != NULL ? (int)next->state : -1,
-        .previous_state = old != NULL ? (int)old->state : -1,
+        .state = next != NULL ? (int8_t)next->state : -1,
+        .previous_state = old != NULL ? (int8_t)old->state : -1,
         .epoch = shown->epoch,
         .incarnation = shown->incarnation,
         .pid = next != NULL ? next->pid : 0,

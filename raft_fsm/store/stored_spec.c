@@ -16,7 +16,7 @@
 static const struct spec_rare usual_rare = {.retain_ms = -1,
                                             .keep_ms = 604800000,
                                             .files_bytes = LIMIT_FILES_BYTES,
-                                            .key_files_bytes = 1 << 30,
+                                            .key_files_bytes = LIMIT_FILES_BYTES,
                                             .keep_runs = 10};
 
 /* With room for `size` packed bytes. */

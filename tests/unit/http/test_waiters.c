@@ -43,8 +43,8 @@ static struct event child_event(uint64_t index, const char *name, int previous_s
                           .application = (char *)"shop",
                           .node = (char *)"n1",
                           .previous_node = (char *)"n1",
-                          .state = state,
-                          .previous_state = previous_state};
+                          .state = (int8_t)state,
+                          .previous_state = (int8_t)previous_state};
 }
 
 static void notify(const struct event *event)

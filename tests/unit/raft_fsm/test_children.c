@@ -20,6 +20,15 @@ static void tear_down(void)
 #define ck_state(name, expected)                                                                   \
     ck_assert_int_eq((int)state_child(state, name)->state, BROOD__CHILD_STATE__##expected)
 
+/* A default that is missing from the shared instance would cost memory for every spec. */
+START_TEST(the_shortest_specs_share_their_rare_settings)
+{
+    ck_assert_int_eq(apply_code(state, put_child("web", "/bin/true")), FAULT_NONE);
+    ck_assert_int_eq(apply_code(state, put_child("db", "/bin/false")), FAULT_NONE);
+    ck_assert_ptr_eq(state_child(state, "web")->spec->rare, state_child(state, "db")->spec->rare);
+}
+END_TEST
+
 START_TEST(a_new_child_waits_for_a_place)
 {
     struct apply_result result = apply(state, put_child("web", "/bin/true"));
@@ -336,6 +345,7 @@ Suite *suite_children(void)
     tcase_add_test(tests, the_delay_grows_each_time_the_restart_limit_is_reached);
     tcase_add_test(tests, a_restart_event_includes_the_previous_exit);
     tcase_add_test(tests, the_status_text_is_kept_until_the_child_exits);
+    tcase_add_test(tests, the_shortest_specs_share_their_rare_settings);
     tcase_add_test(tests, running_children_share_common_data_until_one_differs);
     suite_add_tcase(suite, tests);
     return suite;
