@@ -58,18 +58,15 @@ enum route_match routes_find(const struct route_list *routes, enum http_method m
 
     allow[0] = '\0';
     EACH_IN (const struct route, row, routes->rows, routes->count) {
-        if (!target_matches(target, row->pattern, found)) continue;
-        if (row->method != method) {
-            if (strcmp(row->pattern, ROUTE_ASSET) == 0)
-                continue; /* it matches any name, so a match proves nothing */
-            allow_method(allow, row->method);
-            continue;
-        }
-        allow[0] = '\0';
+        if (row->method != method || !target_matches(target, row->pattern, found)) continue;
         memcpy(arguments, found, sizeof found);
         *route = row;
         return ROUTE_FOUND;
     }
+    /* The assets' pattern matches any name, so that match proves nothing. */
+    EACH_IN (const struct route, row, routes->rows, routes->count)
+        if (target_matches(target, row->pattern, found) && strcmp(row->pattern, ROUTE_ASSET) != 0)
+            allow_method(allow, row->method);
     return allow[0] == '\0' ? ROUTE_UNKNOWN : ROUTE_WRONG_METHOD;
 }
 

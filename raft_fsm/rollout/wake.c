@@ -38,6 +38,7 @@ bool key_exists(const struct state *state, const char *name)
 static bool check_key(const struct workload *service, const char *key, bool creates,
                       struct fault *fault)
 {
+    if (!creates && !key_is_path(key)) return true; /* the usual case needs no unpacking */
     message_autofree Brood__ChildSpec *spec = spec_unpack(service->wanted->spec);
     if (creates) return key_check_new(spec, key, fault);
     return key_check_path(spec, key, fault);

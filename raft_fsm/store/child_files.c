@@ -354,6 +354,7 @@ void files_record_change(struct state *state, const char *name, const struct sav
                          const struct saved_files *next)
 {
     g_autoptr(GArray) old_links = saved_files_links(old), next_links = saved_files_links(next);
+    if (old_links->len == 0 && next_links->len == 0) return; /* it has only stored states */
     record_objects(state, name, saved_files_id(next), next_links, old_links);
     record_objects(state, name, saved_files_id(old), old_links, next_links);
     /* Even if no object is released, the leader must look for links that it can merge now. */

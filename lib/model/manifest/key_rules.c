@@ -4,9 +4,14 @@
 #include "lib/model/spec/pattern.h"
 #include <string.h>
 
+bool key_is_path(const char *key)
+{
+    return strchr(key, '/') != NULL;
+}
+
 bool key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault)
 {
-    if (strchr(key, '/') == NULL || !expansion_uses_key(spec)) return true;
+    if (!key_is_path(key) || !expansion_uses_key(spec)) return true;
     return fault_set(fault, FAULT_INVALID, "/key",
                      "the key must not contain '/', because the spec expands ${BROOD_KEY}");
 }

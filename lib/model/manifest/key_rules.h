@@ -8,6 +8,9 @@
 #include "lib/model/fault.h"
 #include "lib/model/schema/spec.pb-c.h"
 
+/* Whether the key has several path segments. key_check_path accepts every other key. */
+bool key_is_path(const char *key);
+
 /* Checks that a process may be started for the key. If the spec expands ${BROOD_KEY}, the key must
  * be one path segment, because brood cannot tell which arguments and variables are paths. */
 bool key_check_path(const Brood__ChildSpec *spec, const char *key, struct fault *fault);
