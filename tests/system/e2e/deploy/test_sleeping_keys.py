@@ -1,6 +1,7 @@
 """Requests that need a key's process, its output or its name, while the key is asleep."""
 
 import concurrent.futures
+import contextlib
 import subprocess
 
 import pytest
@@ -8,6 +9,7 @@ import pytest
 from tests.lib.cluster import child_path
 from tests.lib.harness import wait_until
 from tests.lib.managed import ManagedCluster
+from tests.lib.programs import connect, send_request
 from tests.system.e2e.deploy.test_keys import SPEC, deploy, output
 from tests.system.e2e.deploy.test_on_demand import call, path, wait_asleep
 from tests.system.e2e.security.test_authorization import holder
@@ -52,6 +54,42 @@ def test_keys_are_found_by_part_of_their_name_and_show_their_size(cluster):
     assert "/scale" in cluster.api("PATCH", "/v1/services/room", {"replicas": 1}, 400)["detail"]
     assert names("/v1/children?prefix=room/m") == ["room/malice"]
     assert names("/v1/children?prefix=room&keyless") == ["rooms"]
+
+
+@pytest.mark.release
+@pytest.mark.timeout(900)
+def test_a_search_that_reaches_its_limit_of_keys_continues_on_the_next_page(cluster):
+    def create(keys):
+        with contextlib.closing(connect(cluster.address())) as connection:
+            for key in keys:
+                assert send_request(connection, "PUT", path(key) + "/state", 1).status < 300
+
+    deploy(cluster, max_workers=300_000)
+    keys = [f"k{number}" for number in range(200_000)] + ["zoe"]
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(create, (keys[first::16] for first in range(16))))
+    first = cluster.api("GET", "/v1/services/room/keys?q=oe")
+    assert first["items"] == []
+    rest = cluster.api("GET", f"/v1/services/room/keys?q=oe&cursor={first['next_cursor']}")
+    assert ([item["key"] for item in rest["items"]], rest["next_cursor"]) == (["zoe"], None)
+    assert [item["name"] for item in cluster.api("GET", "/v1/search?q=oe")["items"]] == ["room/zoe"]
+    assert output(cluster, "ps room --prefix z -o name") == "room/zoe\n"
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=3, agents=1)
+def test_a_command_says_so_if_its_key_does_not_wake_in_time(cluster):
+    def run(command):
+        return cluster.run(*command.split(), server=follower, stdin="", timeout=90)
+
+    follower = cluster.wait_leader() % 3 + 1
+    never = {"type": "command", "command": ["false"], "timeout": "10m"}
+    cluster.put_untried_service("room", SPEC | {"count": "on_demand", "ready": never})
+    for key in "ann", "bob":
+        cluster.api("PUT", path(key) + "/state", b"1")
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for done in pool.map(run, ("exec room/ann -- true", "signal room/bob WINCH")):
+            assert done.returncode != 0 and "within 25 s" in done.stderr, done
 
 
 @pytest.mark.cluster(kind=ManagedCluster, servers=3, agents=1)

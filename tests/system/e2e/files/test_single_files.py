@@ -1,5 +1,6 @@
 """Single files of a version are listed and read, and copied into a child."""
 
+import concurrent.futures
 import contextlib
 import os
 import random
@@ -154,6 +155,27 @@ def test_a_file_is_copied_into_a_sleeping_and_a_running_key_and_is_saved(cluster
         says(cluster, code, words, *line.split())
     assert tool.read_text() == "#!/bin/sh\n"
     assert cluster.api("GET", "/v1/services/wiki/keys/ann")["asleep"]
+
+
+@pytest.mark.timeout(120)
+@pytest.mark.cluster(servers=1, agents=1)
+def test_a_file_that_is_copied_during_a_release_is_kept_or_refused(cluster):
+    def release():
+        for number in range(5):
+            deploy(cluster, env={"RELEASE": str(number)})
+
+    deploy(cluster)
+    put(cluster, ANN, body=archive({"page": b"page"}))
+    copied, refused = ["page"], []
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        releases = pool.submit(release)
+        while not releases.done() or len(copied) == 1:
+            name = f"file{len(copied) + len(refused)}"
+            done = cluster.run("cp", "-", f"{ANN}:{name}", stdin=name)
+            (copied if done.returncode == DONE else refused).append(name)
+        releases.result()
+    for name in copied:
+        assert get(cluster, path=name).body == name.encode(), f"{len(refused)} were refused"
 
 
 @pytest.mark.timeout(120)
