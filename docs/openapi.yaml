@@ -1514,7 +1514,6 @@ paths:
         - {"name": "application", "in": "query", "description": "Only workloads of this application; 404 if there is no such application", "schema": {"type": "string", "example": "shop"}}
         - {"name": "jobs", "in": "query", "description": "Include the jobs that have neither an application nor a schedule", "schema": {"type": "boolean", "default": true}}
         - {"name": "removed", "in": "query", "description": "Include removed applications that a rollback can restore", "schema": {"type": "boolean"}}
-        - {"name": "settings", "in": "query", "description": "List every application that has settings of its own, even if it is empty, but without workloads and releases. This is fast in a large cluster", "schema": {"type": "boolean"}}
         - {"$ref": "#/components/parameters/limit"}
         - {"$ref": "#/components/parameters/cursor"}
         - {"$ref": "#/components/parameters/stale"}

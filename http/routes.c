@@ -118,7 +118,7 @@ static const struct route rows[] = {
     ROUTE_AT(HERE, POST, "/v1/proxy/routes", VISIT, EACH, exposed_post, .is_routine = true),
 
     ROUTE(GET, "/v1/applications", READ, EACH, applications_list, .interest = applications_interest,
-          .parameters = {"application", "jobs", "removed", "settings", PAGES}),
+          .parameters = {"application", "jobs", "removed", PAGES}),
     ROUTE(GET, "/v1/applications/{name}", READ, EACH, applications_get,
           .interest = applications_interest, .parameters = {"workloads_after"}),
     ROUTE(PUT, "/v1/applications/{name}", DEPLOY, APPLICATION, applications_put,

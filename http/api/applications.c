@@ -31,7 +31,7 @@ bool applications_interest(struct request *request, struct waiter_interest *inte
 
 struct filter {
     const char *application; /* or NULL */
-    bool with_jobs, with_removed, only_settings;
+    bool with_jobs, with_removed;
 };
 
 /* Returns false after responding with a problem. */
@@ -40,7 +40,6 @@ static bool read_filter(struct request *request, struct filter *filter)
     *filter = (struct filter){.application = request_parameter(request, "application"),
                               .with_jobs = true};
     if (!request_flag(request, "removed", &filter->with_removed)) return false;
-    if (!request_flag(request, "settings", &filter->only_settings)) return false;
     if (request_parameter(request, "jobs") == NULL) return true;
     return request_flag(request, "jobs", &filter->with_jobs);
 }
@@ -56,9 +55,6 @@ static Brood__Application *describe_listed(const struct application_view *view,
                                            const struct filter *filter)
 {
     if (filter->application != NULL && strcmp(filter->application, view->name) != 0) return NULL;
-    if (filter->only_settings)
-        return view->is_supervisor && view->settings != NULL ? application_describe_settings(view)
-                                                             : NULL;
     message_autofree Brood__Application *shown =
         application_describe(view, &(struct application_query){0});
     if (shown->removed) return filter->with_removed ? g_steal_pointer(&shown) : NULL;
@@ -76,8 +72,7 @@ static bool list_next(struct request *request)
     struct application_view view;
     message_autofree Brood__Application *shown = NULL;
     const struct state *state = request_read_lock_again(request);
-    g_autofree char *name =
-        g_strdup(application_candidate_after(state, list->after, filter.only_settings));
+    g_autofree char *name = g_strdup(application_candidate_after(state, list->after));
     if (name != NULL && application_view_init(&view, state, request->caller.rules, name))
         shown = describe_listed(&view, &filter);
     request_read_unlock(request);

@@ -180,15 +180,13 @@ static const char *earlier_name(const char *found, const char *name)
     return found == NULL || strcmp(name, found) < 0 ? name : found;
 }
 
-const char *application_candidate_after(const struct state *state, const char *after,
-                                        bool only_named)
+const char *application_candidate_after(const struct state *state, const char *after)
 {
     struct record_walk records = walk_applications(state, after);
     struct record_walk supervisors = walk_supervisors(state, after);
     struct record_walk workloads = walk_workloads_of(state, NO_APPLICATION, after);
     const struct application *record = records.next(&records);
     const struct supervisor_record *supervisor = supervisors.next(&supervisors);
-    if (only_named) return supervisor != NULL ? supervisor->name : NULL;
     const struct workload *workload = workloads.next(&workloads);
     const char *found = record != NULL ? record->name : NULL;
     if (supervisor != NULL) found = earlier_name(found, supervisor->name);
@@ -549,15 +547,6 @@ Brood__Application *application_describe(const struct application_view *view,
         add_jobs(view, shown);
         add_secrets(view, shown);
     }
-    return shown;
-}
-
-Brood__Application *application_describe_settings(const struct application_view *view)
-{
-    Brood__Application *shown = message_new(&brood__application__descriptor);
-    shown->name = g_strdup(view->name);
-    shown->removed = !has_workloads(view) && application_rollback_target(view->record) != NULL;
-    add_settings(view, &(struct application_query){0}, shown);
     return shown;
 }
 

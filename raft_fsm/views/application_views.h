@@ -34,9 +34,8 @@ bool application_view_init(struct application_view *view, const struct state *st
 bool application_view_find(struct application_view *view, const struct state *state,
                            const Brood__Token *token, const char *name, struct fault *fault);
 /* The first name after `after` (NULL: any) that may be an application's. Borrowed; NULL if there is
- * none. `only_named` skips the lone workloads. */
-const char *application_candidate_after(const struct state *state, const char *after,
-                                        bool only_named);
+ * none. */
+const char *application_candidate_after(const struct state *state, const char *after);
 
 /* Selects what application_describe includes. */
 struct application_query {
@@ -46,8 +45,6 @@ struct application_query {
 /* Free the result with message_free. */
 Brood__Application *application_describe(const struct application_view *view,
                                          const struct application_query *query);
-/* The same without workloads and releases, so in constant time. The view must have `settings`. */
-Brood__Application *application_describe_settings(const struct application_view *view);
 /* The same in detail, but with the settings that a write has found or left, which others may have
  * changed since. */
 Brood__Application *application_describe_written(const struct state *state,

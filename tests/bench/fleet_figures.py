@@ -71,7 +71,7 @@ class Dashboard:
             if polls % 30 == 0:
                 await self.client.request(self.server, "GET", "/v1/nodes?limit=1000")
                 await self.client.request(
-                    self.server, "GET", "/v1/applications?settings&limit=1000"
+                    self.server, "GET", "/v1/applications?jobs=false&limit=100"
                 )
             await self.fleet.loop.sleep(2)
 

@@ -97,7 +97,7 @@ START_TEST(a_supervisor_starts_children_within_its_limit)
                    "{\"name\":\"b\",\"command\":[\"/bin/true\"]}");
     response = expect(200, "GET", "/v1/applications/shop", NULL);
     ck_assert_double_eq(number_of(response->json, "counts/specs"), 1);
-    response = expect(200, "GET", "/v1/applications?settings", NULL);
+    response = expect(200, "GET", "/v1/applications", NULL);
     ck_assert_int_eq(cJSON_GetArraySize(cJSON_GetObjectItem(response->json, "items")), 1);
     expect(202, "DELETE", "/v1/applications/shop?forget", NULL);
     expect_problem("not_found", NULL, "GET", "/v1/children/a", NULL);

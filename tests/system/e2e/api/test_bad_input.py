@@ -642,7 +642,7 @@ def check_problem(answer, what):
 def snapshot(cluster):
     return (
         cluster.children(),
-        cluster.api("GET", "/v1/applications?settings"),
+        cluster.api("GET", "/v1/applications?removed"),
         [
             {key: node[key] for key in ("name", "labels", "eligible", "state")}
             for node in cluster.nodes()

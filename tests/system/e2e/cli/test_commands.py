@@ -263,10 +263,9 @@ def test_apply_validates_all_manifests_before_it_applies_any(cluster):
         "field /command",
     )
     refused(FAILED, write_json(cluster, "alone.json", bad), "alone.json:1: child 'bad'")
-    assert (cluster.children(), len(cluster.api("GET", "/v1/applications?settings")["items"])) == (
-        [],
-        0,
-    ), "what there is after manifests that were refused"
+    assert cluster.children() == [], "after manifests that were refused"
+    for name in "one", "two", "three":
+        cluster.api("GET", f"/v1/applications/{name}", status=404)
     check(
         cluster,
         DONE,

@@ -381,7 +381,7 @@ def check_reads(cluster, shop):
     assert (
         cluster.api("GET", "/v1/children?limit=1", headers=shop)["next_cursor"] is None
     ), "a cursor past what it may see"
-    assert listed("/v1/applications?settings") == ["shop"]
+    assert listed("/v1/applications") == ["shop"]
     assert listed("/v1/names") == listed("/v1/children")
     assert listed("/v1/groups") == ["both", "front"]
     assert listed("/v1/groups/both", "members") == ["web"], "its members of a shared group"

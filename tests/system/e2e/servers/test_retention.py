@@ -58,9 +58,9 @@ def churn(cluster, prefix, names, previews, nodes):
                     step(cluster, f"{prefix}-{kind}-{number}")
             wait_until("the children are gone", lambda: not cluster.children(), every=0.2)
     wait_until("the nodes are removed", lambda: names_of(cluster, "nodes") == ["n1"])
-    wait_until(
-        "the applications are removed", lambda: not names_of(cluster, "applications?settings")
-    )
+    for number in range(previews):
+        path = f"/v1/applications/{prefix}-pr-{number}"
+        wait_until("the application is removed", lambda: cluster.get(path).status == 404)
 
 
 def shorten_retention(cluster):
