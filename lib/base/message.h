@@ -10,7 +10,7 @@ void *message_new(const ProtobufCMessageDescriptor *descriptor);
 /* A deep copy of the fields that packing would write. The caller frees it. */
 void *message_copy(const ProtobufCMessage *message);
 /* Like protobuf_c_message_unpack, for bytes that may be damaged. Also returns NULL if an unknown
- * field has an invalid number, because such a message could not be copied or stored. */
+ * field has an invalid number, because such a message could not be stored. */
 void *message_unpack(const ProtobufCMessageDescriptor *descriptor, ProtobufCAllocator *allocator,
                      size_t size, const uint8_t *bytes);
 /* Frees a message that is new, copied, unpacked or decoded, and all that it owns. Accepts NULL. */
