@@ -588,13 +588,16 @@ static struct decision check_canaries(const struct pacer *pacer, const struct st
     return all_wait(WAITS_FOR_PROMOTION, PUT_QUEUES);
 }
 
-static bool stops_child(const struct step *step, const struct child_record *child)
+static bool stops_child(const struct state *state, const struct step *step,
+                        const struct child_record *child)
 {
     if (!step->disrupts || child == NULL) return false;
     if (step->action == STEP_ACTION(RELOAD)) return true; /* it may not survive */
     if (step->action == STEP_ACTION(RESTART) || child_runs_lost_spec(child)) return true;
     /* Even with the recovered spec, it may need new secrets, or turn out to run another one. */
     if (child_is_in_doubt(child)) return true;
+    /* One that has started since the step was derived still has the former secrets. */
+    if (child->node != NULL && change_restarts_child(state, step->change, child)) return true;
     return !spec_equal(child_assigned_spec(child), revision_spec(step->change->to));
 }
 
@@ -611,7 +614,7 @@ static struct decision evaluate_put(struct pacer *pacer, const struct step *step
     if (decision.reason != MAY_BEGIN) return decision;
     if (worker_step_awaits_sleep(pacer->state, step))
         return blocked(BLOCKED_UNTIL_ASLEEP, step->name);
-    if (stops_child(step, child)) decision = evaluate_stop(pacer, step, child);
+    if (stops_child(pacer->state, step, child)) decision = evaluate_stop(pacer, step, child);
     else if (step_needs_surge(pacer->state, step, child))
         decision = check_surge(pacer->state, step, child);
     decision.takes_slot = needs_slot(pacer, step);
