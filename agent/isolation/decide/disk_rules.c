@@ -65,11 +65,13 @@ bool allowance_is_reached(const struct allowance *allowance, uint64_t used)
 
 /* ---------------------------------------------------------------- without quotas */
 
-/* The reserve is larger than what a server keeps free, and than the threshold of LOW_SPACE. */
+/* The reserve is larger than the threshold of LOW_SPACE. It is also a quarter more than a server on
+ * the same disk needs for saves, which is 128 MiB or half of a small disk, because a writer passes
+ * it before it is restrained. */
 static uint64_t headroom_of(uint64_t free_bytes, uint64_t total_bytes)
 {
     if (total_bytes == 0) return UINT64_MAX;
-    uint64_t reserve = MIN(CLAMP(total_bytes / 10, 160 * MIB, 4096 * MIB), total_bytes / 2);
+    uint64_t reserve = MIN(CLAMP(total_bytes / 10, 160 * MIB, 4096 * MIB), total_bytes / 8 * 5);
     return free_bytes - MIN(free_bytes, reserve);
 }
 

@@ -358,6 +358,16 @@ START_TEST(a_disk_is_nearly_full_when_it_lacks_space_or_inodes)
 }
 END_TEST
 
+START_TEST(a_disk_is_nearly_full_well_before_a_server_on_it_refuses_saves)
+{
+    for (uint64_t total = 64 * MIB; total < 4096 * MIB; total += 16 * MIB) {
+        uint64_t refused_below = MIN(128 * MIB, total / 2); /* see disk_reserve_for_object */
+        const struct supply space = {refused_below + refused_below / 4, total};
+        ck_assert_uint_eq(disk_headroom_bytes(space, (struct supply){0}), 0);
+    }
+}
+END_TEST
+
 static struct flow_share share_of_1000_ports(void)
 {
     return (struct flow_share){
@@ -461,6 +471,7 @@ Suite *suite_isolation(void)
     tcase_add_test(tests, a_limit_counts_as_reached_only_just_below_it);
     tcase_add_test(tests, a_child_is_restrained_further_only_while_it_grows_on_a_full_disk);
     tcase_add_test(tests, a_disk_is_nearly_full_when_it_lacks_space_or_inodes);
+    tcase_add_test(tests, a_disk_is_nearly_full_well_before_a_server_on_it_refuses_saves);
     tcase_add_test(tests, a_child_with_more_flows_may_use_fewer_ports_until_those_are_old);
     tcase_add_test(tests, on_an_old_kernel_a_child_gets_flows_for_half_of_the_ports);
     tcase_add_test(tests, a_table_that_visitors_have_filled_refuses_only_large_holders);
