@@ -137,7 +137,8 @@ def test_a_default_child_obtains_no_credential(cluster):
     # The same program finds everything when it is root. It must not ask the agent to reload.
     guest.run("sed -i '/reload.sock/d' /run/targets")
     output = output_of_child(cluster, "control", "python3", "-c", READER, user="root")
-    assert [text for text in credentials if text not in output] == []
+    # Root's token is in no file. It is derived from the server's private key.
+    assert [text for text in credentials if text not in output] == [cluster.token]
 
 
 @pytest.mark.timeout(900)
