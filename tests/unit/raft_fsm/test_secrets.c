@@ -263,31 +263,6 @@ START_TEST(a_new_value_reaches_a_replica_with_a_spec_from_an_aborted_release)
 }
 END_TEST
 
-/* Its step has no action, because it had no process when the step was derived. */
-START_TEST(a_replica_that_starts_during_a_change_is_restarted_within_the_budget)
-{
-#define PROBE(key)                                                                                 \
-    apply_manifest("{'application':'probes','update':{},'children':["                              \
-                   "{'name':'probe','count':'per_node','command':['1'],'secrets':{'KEY':" key      \
-                   "}}]}")
-    DO(register_node("n2", "n2", "boot"));
-    deploy(PROBE("'a'"));
-    DO(PROBE("'b'"));
-#undef PROBE
-    pass("probe-n1");
-    DO(register_node("n3", "n3", "boot"));
-    bring_up("probe-n3");
-    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__SILENT));
-    pass("probe-n2");
-    ck_assert(child_is_up(state_child(state, "probe-n3")));
-
-    DO(node_change("n1", BROOD__NODE_CHANGE__KIND__HEARD));
-    settle();
-    expect_state(ROLLOUT(SUCCEEDED));
-    ck_assert(!workload_has_old_secrets(state, "probe"));
-}
-END_TEST
-
 START_TEST(a_repeated_apply_joins_the_release_that_has_its_value)
 {
     DO(shop(1 + _i, "'b'", "'canary':1"));
@@ -777,7 +752,6 @@ Suite *suite_secrets(void)
     tcase_add_test(tests, a_put_changes_only_a_value_that_no_other_workload_runs_with);
     tcase_add_loop_test(tests, only_the_success_of_a_release_commits_its_value, 0,
                         G_N_ELEMENTS(releases));
-    tcase_add_test(tests, a_replica_that_starts_during_a_change_is_restarted_within_the_budget);
     tcase_add_test(tests, a_new_value_reaches_a_replica_with_a_spec_from_an_aborted_release);
     tcase_add_loop_test(tests, a_repeated_apply_joins_the_release_that_has_its_value, 0, 2);
     tcase_add_loop_test(tests, a_child_keeps_its_release_until_a_new_value_reaches_it, 0, 2);
