@@ -640,9 +640,13 @@ def check_problem(answer, what):
 
 
 def snapshot(cluster):
+    applications = cluster.api("GET", "/v1/applications?removed")["items"]
+    for application in applications:
+        # That of a lone child is computed from steady time, and varies by a millisecond.
+        del application["release"]["created_at"]
     return (
         cluster.children(),
-        cluster.api("GET", "/v1/applications?removed"),
+        applications,
         [
             {key: node[key] for key in ("name", "labels", "eligible", "state")}
             for node in cluster.nodes()
