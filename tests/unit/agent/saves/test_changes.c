@@ -3,7 +3,6 @@
 #include "lib/base/error.h"
 #include "tests/unit/agent/saves/files_rig.h"
 #include <fcntl.h>
-#include <linux/aio_abi.h>
 #include <sched.h>
 #include <stdio.h>
 #include <sys/mman.h>
@@ -11,6 +10,9 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+/* It comes last, because with glibc 2.34 its MS_RDONLY conflicts with that of mount(2). */
+#include <linux/aio_abi.h>
 
 /* Returns false if the temporary directory is on a file system that is never watched. */
 static bool save_many_files(void)
